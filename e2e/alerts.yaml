@@ -168,6 +168,16 @@ tests:
           - {labels: '{alertname="PostgresCertificateExpired", cluster="shop"}', value: 1}
           - {labels: '{alertname="PostgresCertificateExpiring", cluster="wiki"}', value: 1}
 
+  - name: an intervention of the memory guard raises an alert at once
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_leader{pod="pgherd-a"}', values: '1x5'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="shop",reason="MemoryShort"}', values: '1x5'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 0m
+        exp_samples: [{labels: '{alertname="PostgresMemoryShort", cluster="shop"}', value: 1}]
+
   - name: lost commits raise an alert at once
     interval: 1m
     input_series:

@@ -1,5 +1,5 @@
-# One instance for reports that people write by hand. Because it has a memory limit, a query that would exceed that limit gets an
-# error, and the other sessions go on. The metric pgherd_memory_guard_interventions_total counts such queries.
+# One instance for reports that people write by hand. Because it has a memory limit, a query that would exceed that limit is
+# ended, and the other sessions go on. The metric pgherd_memory_guard_interventions_total counts such queries.
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
 metadata:

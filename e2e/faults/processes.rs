@@ -47,7 +47,7 @@ pub(crate) async fn out_of_memory(scene: &Scene) -> Result<()> {
     let (primary, container) = (scene.primary()?, scene.primary_container()?);
     let limit = container.limit_memory(OOM_ROOM)?;
     let greedy = "SELECT length(string_agg(repeat(g::text, 100000), '')) FROM generate_series(1, 1500) g";
-    // The guard refuses the query until the instance has read the new spec.
+    // The guard may end the session until the instance has read the new spec.
     let killed = until("the kernel to kill a process", TIMEOUT, async || {
         let outcome = psql(scene.namespace(), &primary, "postgres", greedy).await;
         let said = outcome.map_or_else(|error| error.to_string(), |out| format!("got {out}"));

@@ -151,6 +151,13 @@ groups:
           summary: "A certificate of {{ $labels.namespace }}/{{ $labels.cluster }} has expired"
           description: "Connections that verify it fail. The condition CertificatesCurrent names its Secret. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgrescertificateexpired"
+      - alert: PostgresMemoryShort
+        expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="MemoryShort"}) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has ended a client for lack of memory"
+          description: "The condition MemorySufficient names the instance. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgresmemoryshort"
       # The words in the second line have alerts of their own.
       - alert: PostgresNeedsYou
         expr: |

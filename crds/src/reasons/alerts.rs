@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 30] = [
+pub(super) const ALERTS: [(&str, &str, &str); 31] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may become the primary](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -65,6 +65,11 @@ pub(super) const ALERTS: [(&str, &str, &str); 30] = [
     ),
     ("PostgresCertificateExpiring", "a certificate or a CA [expires soon](tls.md#when-a-certificate-expires)", EXPLAIN),
     ("PostgresCertificateExpired", "a certificate or a CA [has expired](tls.md#when-a-certificate-expires)", EXPLAIN),
+    (
+        "PostgresMemoryShort",
+        "a client [was ended for lack of memory](operate.md#a-query-that-needs-too-much-memory)",
+        EXPLAIN,
+    ),
     (
         "PostgresNeedsYou",
         "the cluster has shown [a word for which you have to act](status-words.md#you-have-to-act) for five minutes, such as a failed test restore",

@@ -181,6 +181,8 @@ reasons! {
         "restore a backup beside the cluster, and compare the data: `kubectl pgherd restore CLUSTER --to TIME`";
     ErrorRepeats => NeedsYou, "an instance has met an error at every attempt for over a minute",
         "remove the cause that its log shows: `kubectl logs POD -c postgres`; if a replica's data is damaged, rebuild it: `kubectl pgherd rebuild CLUSTER POD`";
+    MemoryShort => Notice, "a client was ended in the last hour, because an instance had nearly reached its memory limit",
+        "raise the memory in `spec.resources`, or lower `work_mem` or the number of sessions: `kubectl edit pgc CLUSTER`", "operate.md#a-query-that-needs-too-much-memory";
     ProcessKilled => Notice, "PostgreSQL restarted because one of its processes was killed, probably for lack of memory",
         "raise the memory in `spec.resources`, or lower `work_mem`: `kubectl edit pgc CLUSTER`";
     LeaseNotRenewed => Notice, "PostgreSQL was killed because its instance had not renewed the Lease in time",

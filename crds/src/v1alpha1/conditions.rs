@@ -50,6 +50,8 @@ pub const BACKUP_HEALTHY: &str = "BackupHealthy";
 pub const BACKUPS_KEPT: &str = "BackupsKept";
 /// PostgreSQL can reuse old transaction IDs and remove old WAL. Only there while it is False.
 pub const CLEANUP_PROCEEDS: &str = "CleanupProceeds";
+/// The memory guard has ended no client in the last hour. Only there while it is False.
+pub const MEMORY_SUFFICIENT: &str = "MemorySufficient";
 /// The logical replication slots would survive a failover, and none was lost. Only there while it is False.
 pub const SLOTS_SURVIVE: &str = "SlotsSurvive";
 /// `spec.suspend` is set.

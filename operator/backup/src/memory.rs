@@ -34,13 +34,10 @@ pub struct LimitedGroup {
 struct Files {
     mount: &'static str,
     limit: &'static str,
-    /// The lines of `memory.stat` that count private and shared memory.
-    used: [&'static str; 2],
 }
 
-const VERSION_1: Files =
-    Files { mount: "sys/fs/cgroup/memory", limit: "memory.limit_in_bytes", used: ["total_rss", "total_shmem"] };
-const VERSION_2: Files = Files { mount: "sys/fs/cgroup", limit: "memory.max", used: ["anon", "shmem"] };
+const VERSION_1: Files = Files { mount: "sys/fs/cgroup/memory", limit: "memory.limit_in_bytes" };
+const VERSION_2: Files = Files { mount: "sys/fs/cgroup", limit: "memory.max" };
 
 impl LimitedGroup {
     /// None if no group has a limit below the machine's memory.
@@ -72,17 +69,33 @@ impl LimitedGroup {
         Path::new(group.trim_start_matches('/')).ancestors().filter_map(read).min_by_key(|group| group.limit)
     }
 
-    /// The bytes of private and shared memory of all its processes. Unlike the cache of files, the kernel can't take them back.
+    /// The bytes that count towards the limit, and that the kernel can't take back. Version 1 does not show how large the processes'
+    /// `page_tables` are, so the caller has to add them up.
     ///
     /// # Errors
-    /// `memory.stat` can't be read, or lacks a line.
-    pub fn observe_used(&self) -> io::Result<u64> {
-        let text = fs::read_to_string(self.folder.join("memory.stat"))?;
-        let read = |name: &&str| {
-            let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse::<u64>().ok());
-            value.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("memory.stat has no line {name}")))
-        };
-        self.files.used.iter().map(read).sum()
+    /// A file of the group can't be read, or lacks a line.
+    pub fn observe_used(&self, page_tables: u64) -> io::Result<u64> {
+        if *self.files == VERSION_1 {
+            let [private, shared] = self.read_statistics(["total_rss", "total_shmem"])?;
+            return Ok(private + shared + page_tables);
+        }
+        // A large file can enter or leave the cache between two reads, and must not count as used then.
+        let before = self.read_total()?;
+        let [files, shared, kernel_caches] = self.read_statistics(["file", "shmem", "slab_reclaimable"])?;
+        Ok(before.min(self.read_total()?).saturating_sub(files.saturating_sub(shared) + kernel_caches))
+    }
+
+    fn read_total(&self) -> io::Result<u64> {
+        fs::read_to_string(self.folder.join("memory.current"))?.trim().parse().map_err(io::Error::other)
+    }
+
+    fn read_statistics<const N: usize>(&self, names: [&str; N]) -> io::Result<[u64; N]> {
+        let (text, mut values) = (fs::read_to_string(self.folder.join("memory.stat"))?, [0; N]);
+        for (name, value) in names.into_iter().zip(&mut values) {
+            let found = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
+            *value = found.ok_or_else(|| io::Error::other(format!("memory.stat has no line {name}")))?;
+        }
+        Ok(values)
     }
 }
 
@@ -115,19 +128,21 @@ mod tests {
     }
 
     #[test]
-    fn the_cache_of_files_is_not_used_memory_in_either_version_of_control_groups() {
+    fn caches_are_not_used_memory_and_the_sockets_of_version_2_are() {
         let used = |files: &[(&str, &str)]| {
             let root = write_root(files);
-            LimitedGroup::read(root.path()).unwrap().observe_used().ok()
+            LimitedGroup::read(root.path()).unwrap().observe_used(5).ok()
         };
         let (line, limit) = (("proc/self/cgroup", "0::/\n"), ("sys/fs/cgroup/memory.max", "4096\n"));
-        let stat = "anon_thp 7\nanon 100\nfile 900\nshmem_thp 7\nshmem 20\n";
-        assert_eq!(used(&[line, limit, ("sys/fs/cgroup/memory.stat", stat)]), Some(120));
-        assert_eq!(used(&[line, limit, ("sys/fs/cgroup/memory.stat", "anon 100\n")]), None);
+        let stat =
+            "anon 100\nfile_mapped 7\nfile 900\nsock 60\npagetables 5\nshmem_thp 7\nshmem 20\nslab_reclaimable 35\n";
+        let total = ("sys/fs/cgroup/memory.current", "1100\n");
+        assert_eq!(used(&[line, limit, total, ("sys/fs/cgroup/memory.stat", stat)]), Some(185));
+        assert_eq!(used(&[line, limit, total, ("sys/fs/cgroup/memory.stat", "anon 100\n")]), None);
         let (line, limit) =
             (("proc/self/cgroup", "4:memory:/app\n"), ("sys/fs/cgroup/memory/memory.limit_in_bytes", "4096\n"));
         let stat = "rss 1\ntotal_cache 900\ntotal_rss 100\ntotal_rss_huge 7\ntotal_shmem 20\n";
-        assert_eq!(used(&[line, limit, ("sys/fs/cgroup/memory/memory.stat", stat)]), Some(120));
+        assert_eq!(used(&[line, limit, ("sys/fs/cgroup/memory/memory.stat", stat)]), Some(125));
     }
 
     #[test]

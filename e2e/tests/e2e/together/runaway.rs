@@ -1,112 +1,117 @@
-//! Queries that want more memory than the instance has fail alone, and the other sessions go on.
+//! One table of workloads runs with and without the memory guard. The guard must never make an outcome worse.
 
-use futures::future::join_all;
+mod workloads;
+
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
-    kubectl::kubectl,
+    kubectl::{apply, kubectl},
     postgres::psql,
     wait::{Polled, until},
 };
 use serde_json::json;
 
-use super::examples::{read, start};
-use crate::{checks::claim, in_namespace};
+use self::workloads::{Outcome, Place, Workload};
+use super::examples::read;
+use crate::{alone_in_namespace, checks::claim};
 
-/// Each wants three times the example's limit of 512 MiB, or more.
-const RUNAWAYS: [&str; 4] = [
-    // Many small allocations.
-    "SET work_mem = '8GB'; SELECT count(*) FROM (SELECT repeat('x', 1000) || g FROM generate_series(1, 1600000) g ORDER BY 1 OFFSET 0) sorted",
-    // A buffer that doubles.
-    "SELECT length(string_agg(repeat('x', 1000), '')) + length(string_agg(repeat('y', 1000), '')) FROM generate_series(1, 800000)",
-    // One allocation, which is filled without a check for interrupts.
-    "SELECT cardinality(array_fill(1::int8, ARRAY[100000000]) || array_fill(2::int8, ARRAY[100000000]))",
-    // A loop that catches the error and keeps its memory.
-    "DO $$ DECLARE kept text[]; BEGIN FOR i IN 1..1600 LOOP BEGIN kept[i] := repeat('x', 1000000); \
-     EXCEPTION WHEN out_of_memory THEN NULL; END; END LOOP; RAISE 'out of memory after %', count(k) FROM unnest(kept[1:1]) k; END $$",
-];
+/// A session that holds 10 MB, and does nothing wrong.
+const BYSTANDER: &str = "PGAPPNAME=bystander psql app -c 'CALL hold(10, 3600)' >/dev/null 2>&1 &";
+const FIND_BYSTANDER: &str =
+    "SELECT pid FROM pg_stat_activity WHERE application_name = 'bystander' AND wait_event = 'PgSleep'";
 
-/// A statement that takes so many megabytes, and keeps them for so many seconds.
-fn hold(megabytes: u32, seconds: u32) -> String {
-    format!(
-        "DO $$ DECLARE kept text[]; BEGIN FOR i IN 1..{megabytes} LOOP kept[i] := repeat('x', 1000000); END LOOP; \
-         PERFORM pg_sleep({seconds}); END $$"
-    )
-}
-
-fn is_for_memory(error: &str) -> bool {
-    error.contains("out of memory") || error.contains("terminating connection due to administrator command")
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn with_256_mib_the_guard_is_never_worse_than_no_guard() -> Result<()> {
+    compare(256).await
 }
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn queries_that_exceed_the_memory_limit_fail_alone() -> Result<()> {
-    in_namespace("e2e-runaway", async |client, namespace| {
-        start(client, namespace, &read("reporting")?).await?;
-        let cluster = Cluster::new(client, namespace, "shop");
-        let shell = async |script: &str| {
-            kubectl(namespace, &["exec", "shop-0", "-c", "postgres", "--", "bash", "-c", script]).await
-        };
-        shell("psql app -c 'SELECT pg_sleep(900)' >/dev/null 2>&1 &").await?;
-        let bystanders = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep' AND query LIKE '%(900)'";
-        let wait_bystanders = async |wanted: &str| {
-            until("the other session", TIMEOUT, async || {
-                let count = psql(namespace, "shop-0", "app", bystanders).await?;
-                Ok(if count.trim() == wanted { Polled::Done(()) } else { Polled::NotYet(count) })
-            })
-            .await
-        };
-        wait_bystanders("1").await?;
-        let expect_bystander = async |after: &str| {
-            let count = psql(namespace, "shop-0", "app", bystanders).await?;
-            claim(count.trim() == "1", || format!("the other session has ended after {after}"))
-        };
+async fn with_512_mib_the_guard_is_never_worse_than_no_guard() -> Result<()> {
+    compare(512).await
+}
 
-        for query in RUNAWAYS {
-            // The agent's own sessions use the same role and database.
-            let outcome = psql(namespace, "shop-0", "postgres", query).await.map_err(|error| error.to_string());
-            claim(outcome.as_ref().is_err_and(|error| is_for_memory(&error.replace(query, ""))), || {
-                format!("{outcome:?}")
-            })?;
-            expect_bystander(query).await?;
+async fn compare(limit_mib: u32) -> Result<()> {
+    alone_in_namespace(&format!("e2e-runaway-{limit_mib}"), async |client, namespace| {
+        let guarded = start(Cluster::new(client, namespace, "guarded"), limit_mib, "Enabled").await?;
+        let plain = start(Cluster::new(client, namespace, "plain"), limit_mib, "Disabled").await?;
+        let mut wrong = Vec::new();
+        for workload in workloads::list_fitting(limit_mib) {
+            wrong.extend(run_in_both(&guarded, &plain, &workload).await?);
         }
-        psql(namespace, "shop-0", "app", &hold(340, 0)).await?;
-        // The buffer doubles to 256 MiB shortly before its 150 MB are copied, and half of it is never used.
-        psql(
-            namespace,
-            "shop-0",
-            "app",
-            "SELECT length(string_agg(repeat('x', 1000), '')) FROM generate_series(1, 150000)",
-        )
-        .await?;
-
-        let medium = hold(75, 10);
-        let outcomes = join_all((0..20).map(|_| psql(namespace, "shop-0", "app", &medium))).await;
-        let errors: Vec<String> = outcomes.into_iter().filter_map(|outcome| Some(outcome.err()?.to_string())).collect();
-        println!("{} of 20 medium queries failed", errors.len());
-        claim((1..20).contains(&errors.len()) && errors.iter().all(|error| is_for_memory(error)), || {
-            format!("{errors:?}")
-        })?;
-        expect_bystander("twenty medium queries").await?;
-
-        let metrics = shell(
-            "exec 3<>/dev/tcp/localhost/9187; printf 'GET /metrics HTTP/1.0\\r\\nhost: x\\r\\n\\r\\n' >&3; cat <&3",
-        )
-        .await?;
-        let counters = metrics.lines().filter(|line| line.starts_with("pgherd_memory_guard_interventions_total"));
-        let counts: Vec<usize> = counters.filter_map(|line| line.rsplit(' ').next()?.parse().ok()).collect();
-        println!("refused and terminated: {counts:?}");
-        claim(counts.iter().sum::<usize>() >= RUNAWAYS.len() + errors.len(), || format!("{counts:?}"))?;
-
-        cluster.patch(json!({"spec": {"postgresql": {"memoryGuard": "Disabled"}}})).await?;
-        until("the guard is off", TIMEOUT, async || {
-            let limit = shell("psql -Atc \"SELECT pg_read_file('/proc/self/limits')\" | grep 'data size'").await?;
-            Ok(if limit.matches("unlimited").count() == 2 { Polled::Done(()) } else { Polled::NotYet(limit) })
-        })
-        .await?;
-        let killed = psql(namespace, "shop-0", "app", &hold(1500, 0)).await;
-        claim(killed.is_err(), || "the query got three times the limit".to_owned())?;
-        wait_bystanders("0").await
+        let alarm = guarded.status().await?.condition("MemorySufficient").cloned();
+        wrong.extend(alarm.map(|alarm| format!("a false alarm: {alarm:?}")));
+        for workload in workloads::list_excessive(limit_mib) {
+            wrong.extend(run_in_both(&guarded, &plain, &workload).await?);
+        }
+        claim(wrong.is_empty(), || format!("with {limit_mib} MiB: {wrong:#?}"))?;
+        expect_reports(&guarded).await
     })
     .await
+}
+
+async fn start(cluster: Cluster, limit_mib: u32, guard: &str) -> Result<Cluster> {
+    let mut manifest = read("reporting")?.pop().ok_or("the example is empty")?;
+    manifest["metadata"]["name"] = json!(cluster.name);
+    let (spec, memory) = (&mut manifest["spec"], format!("{limit_mib}Mi"));
+    spec["instances"] = json!(2);
+    spec["resources"] = json!({"requests": {"cpu": "10m", "memory": memory}, "limits": {"memory": memory}});
+    spec["postgresql"] = json!({"memoryGuard": guard, "parameters": {"wal_level": "logical"}});
+    apply(&cluster.namespace, &manifest.to_string()).await?;
+    cluster.wait_ready(2).await?;
+    psql(&cluster.namespace, &cluster.primary().await?, "app", workloads::SETUP).await?;
+    Ok(cluster)
+}
+
+/// Prints one row of the comparison, and returns it if the guard has done worse than it should.
+async fn run_in_both(guarded: &Cluster, plain: &Cluster, workload: &Workload) -> Result<Option<String>> {
+    let ((with, said), (without, _)) = (run(guarded, workload).await?, run(plain, workload).await?);
+    let row = format!("{}: {with:?} with the guard, {without:?} without it", workload.name);
+    println!("{row}");
+    Ok((with != workload.guarded || with > without).then(|| format!("{row}: {said}")))
+}
+
+/// Returns the outcome, and the workload's error.
+async fn run(cluster: &Cluster, workload: &Workload) -> Result<(Outcome, String)> {
+    let (pod, bystander) = until("a bystander in a ready cluster", TIMEOUT, async || {
+        let role = if workload.place == Place::Replica { "replica" } else { "primary" };
+        let member = cluster.wait_ready(2).await?.members.into_iter().find(|member| member.role == role);
+        let pod = member.ok_or("no instance has that role")?.pod;
+        let is_replica = psql(&cluster.namespace, &pod, "app", "SELECT pg_is_in_recovery()").await? == "t";
+        let found = psql(&cluster.namespace, &pod, "app", FIND_BYSTANDER).await?;
+        if !found.is_empty() && is_replica == (workload.place == Place::Replica) {
+            return Ok(Polled::Done((pod, found)));
+        }
+        shell(cluster, &pod, &format!("exec 9>/tmp/bystander; flock -n 9 || exit 0; {BYSTANDER}"))
+            .await
+            .map(Polled::NotYet)
+    })
+    .await?;
+    let result = shell(cluster, &pod, &workload.script).await;
+    let survives = psql(&cluster.namespace, &pod, "app", FIND_BYSTANDER).await.is_ok_and(|found| found == bystander);
+    let outcome = match (&result, survives) {
+        (_, false) => Outcome::EndsOthers,
+        (Ok(_), true) => Outcome::Completes,
+        (Err(_), true) => Outcome::FailsAlone,
+    };
+    Ok((outcome, result.err().map(|error| error.to_string()).unwrap_or_default()))
+}
+
+async fn shell(cluster: &Cluster, pod: &str, script: &str) -> Result<String> {
+    kubectl(&cluster.namespace, &["exec", pod, "-c", "postgres", "--", "bash", "-ec", script]).await
+}
+
+async fn expect_reports(cluster: &Cluster) -> Result<()> {
+    let (reason, message) = cluster.wait_condition("MemorySufficient", "False").await?;
+    println!("{reason}: {message}");
+    let status = cluster.status().await?;
+    claim(status.term == Some(1), || format!("the primary has lost its Lease: {:?}", status.last_failover))?;
+    let events = kubectl(&cluster.namespace, &["events", "--for", &format!("pgc/{}", cluster.name)]).await?;
+    claim(events.contains("MemoryShort"), || events.clone())?;
+    let scrape = r"exec 3<>/dev/tcp/localhost/9187; printf 'GET /metrics HTTP/1.0\r\nhost: x\r\n\r\n' >&3; cat <&3";
+    let metrics = shell(cluster, &cluster.primary().await?, scrape).await?;
+    let counter = r#"pgherd_memory_guard_interventions_total{action="terminated"} "#;
+    let count = metrics.lines().find_map(|line| line.strip_prefix(counter));
+    claim(count.is_some_and(|count| count != "0"), || format!("the metric counts {count:?}"))
 }

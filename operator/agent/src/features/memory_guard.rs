@@ -1,11 +1,17 @@
-//! Lets a query that would exceed the container's memory fail alone. [`pgherd_core::postgres::memory_guard`] decides which.
+//! Lets a client that would exceed the container's memory fail alone. [`pgherd_core::postgres::memory_guard`] decides which.
 //!
-//! It has a thread of its own, because it must act within milliseconds, whatever the agent's other tasks wait for.
+//! It must act within milliseconds, just when the kernel evicts every page of code that is not in constant use. So one thread only measures
+//! and sends signals. Two others do what can be slow then: one reads the processes, and one reports.
 
 use std::{
+    hint::black_box,
     io,
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
-    sync::{Arc, atomic::Ordering},
+    sync::{
+        Arc,
+        atomic::Ordering,
+        mpsc::{self, Receiver, RecvTimeoutError, Sender, TryRecvError},
+    },
     thread,
     time::{Duration, Instant},
 };
@@ -16,20 +22,22 @@ use nix::{
     unistd::Pid,
 };
 use pgherd_backup::memory::LimitedGroup;
-use pgherd_core::postgres::memory_guard::{Client, Memory, SHORTEST_PAUSE, Victims};
+use pgherd_core::postgres::memory_guard::{Client, ClientKind, Memory, Victims};
 
 use crate::{
     base::tasks::describe_panic,
-    postgres::memory::{ProcessMemory, Purpose, observe_own_code, observe_processes},
+    postgres::memory::{Processes, observe_processes},
     state::agent::Agent,
 };
 
 /// The name of the thread, and of the task in the log and in the metrics.
 const TASK: &str = "memory-guard";
-/// The allowances are given again this often, also if the memory in use stays the same. The limit and the spec are read as often.
+/// The limit, the spec and the processes are read at least this often.
 const RENEW_EVERY: Duration = Duration::from_secs(1);
 /// After a failure, the guard tries again after this time.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
+/// The status tells of an intervention for this long.
+const REPORTED_FOR: Duration = Duration::from_secs(3600);
 
 /// Starts the thread, which ends with the agent's process.
 pub fn start(agent: Arc<Agent>) {
@@ -47,6 +55,7 @@ pub fn start(agent: Arc<Agent>) {
                     RETRY_AFTER
                 }
             };
+            agent.board.update(|status| status.health.memory_shortage = None);
             thread::sleep(pause);
         }
     };
@@ -55,105 +64,119 @@ pub fn start(agent: Arc<Agent>) {
     }
 }
 
-/// Returns when there is nothing to guard, or after a failure or a panic. No process keeps an allowance then.
+/// The container's processes at one moment.
+struct Survey {
+    group: LimitedGroup,
+    processes: Processes,
+    memory: Memory,
+}
+
+/// The fast thread's channels to the two others, which end when it drops them.
+struct Helpers {
+    requests: Sender<()>,
+    surveys: Receiver<Survey>,
+    reports: Sender<(Client, Memory)>,
+}
+
+/// Returns when there is nothing to guard.
 fn guard(agent: &Agent) -> io::Result<()> {
-    let Some(group) = find_group(agent) else { return Ok(()) };
-    let watched = catch_unwind(AssertUnwindSafe(|| watch(agent, group)));
-    let lifted = observe_processes(&agent.layout.pgdata).iter().try_for_each(|process| allow(process, None));
-    watched.unwrap_or_else(|panic| resume_unwind(panic)).and(lifted)
+    let Some(first) = survey(agent)? else { return Ok(()) };
+    let ((requests, requested), (found, surveys), (reports, ended)) =
+        (mpsc::channel(), mpsc::channel(), mpsc::channel());
+    let helpers = Helpers { requests, surveys, reports };
+    thread::scope(|scope| {
+        thread::Builder::new().spawn_scoped(scope, move || keep_reporting(agent, &ended))?;
+        let surveyor = thread::Builder::new().spawn_scoped(scope, move || keep_surveying(agent, &requested, &found))?;
+        let watched = watch(first, &helpers);
+        drop(helpers);
+        surveyor.join().unwrap_or_else(|panic| resume_unwind(panic)).and(watched)
+    })
 }
 
-fn find_group(agent: &Agent) -> Option<LimitedGroup> {
-    if agent.config().is_memory_unguarded { None } else { LimitedGroup::observe() }
+/// None if there is nothing to guard.
+fn survey(agent: &Agent) -> io::Result<Option<Survey>> {
+    let group = if agent.config().is_memory_unguarded { None } else { LimitedGroup::observe() };
+    let Some(group) = group else { return Ok(None) };
+    let processes = observe_processes(&agent.layout.pgdata)?;
+    Ok(Some(Survey { memory: measure(&group, &processes)?, group, processes }))
 }
 
-fn watch(agent: &Agent, mut group: LimitedGroup) -> io::Result<()> {
-    let mut watch = Watch::default();
+fn measure(group: &LimitedGroup, processes: &Processes) -> io::Result<Memory> {
+    Ok(Memory { limit: group.limit, used: group.observe_used(processes.page_tables)? })
+}
+
+/// Ends the clients that must give way, until one of the other threads has ended.
+fn watch(mut survey: Survey, helpers: &Helpers) -> io::Result<()> {
+    let (began, mut victims) = (Instant::now(), Victims::default());
+    // None while the next survey is awaited.
+    let mut surveyed_at = Some(began);
     loop {
-        watch.own_code = observe_own_code().max(watch.own_code);
-        let (began, mut acted_at) = (Instant::now(), None);
-        while began.elapsed() < RENEW_EVERY {
-            let mut memory = watch.measure(&group)?;
-            if acted_at.is_none_or(|earlier| memory.differs_from(earlier)) || watch.has_allocated(memory) {
-                memory = watch.renew(agent, &group)?;
-                acted_at = Some(memory);
-            }
-            thread::sleep(if watch.growing.is_some() { SHORTEST_PAUSE } else { memory.pause() });
+        match helpers.surveys.try_recv() {
+            Ok(newer) => (survey, surveyed_at) = (newer, Some(Instant::now())),
+            Err(TryRecvError::Empty) => {}
+            Err(TryRecvError::Disconnected) => return Ok(()),
         }
-        let Some(current) = find_group(agent) else { return Ok(()) };
-        group = current;
-    }
-}
-
-/// What the last look at the processes has found.
-#[derive(Default)]
-struct Watch {
-    victims: Victims,
-    page_tables: u64,
-    own_code: u64,
-    largest: Option<ProcessMemory>,
-    /// The largest client, if it is large and has grown. A buffer that doubles uses up its allowance, although it takes no memory yet.
-    growing: Option<ProcessMemory>,
-}
-
-impl Watch {
-    fn measure(&self, group: &LimitedGroup) -> io::Result<Memory> {
-        Ok(Memory { limit: group.limit, used: group.observe_used()?.saturating_add(self.page_tables + self.own_code) })
-    }
-
-    fn has_allocated(&self, memory: Memory) -> bool {
-        self.growing.is_some_and(|process| process.observe_allocated_since() > memory.tolerance())
-    }
-
-    fn renew(&mut self, agent: &Agent, group: &LimitedGroup) -> io::Result<Memory> {
-        let processes = observe_processes(&agent.layout.pgdata);
-        self.page_tables = processes.iter().map(|process| process.page_tables).sum();
-        let memory = self.measure(group)?;
-        act(agent, memory, &processes, &mut self.victims)?;
-        let clients = processes.into_iter().filter(|process| process.purpose == Purpose::Client);
-        let largest = clients.max_by_key(|process| process.private);
-        self.growing = largest.filter(|process| memory.is_large(process.private) && Some(*process) != self.largest);
-        self.largest = largest;
-        Ok(memory)
-    }
-}
-
-fn act(agent: &Agent, memory: Memory, processes: &[ProcessMemory], victims: &mut Victims) -> io::Result<()> {
-    let as_client = |process: &ProcessMemory| Client { pid: process.pid, private: process.private };
-    let clients: Vec<Client> =
-        processes.iter().filter(|process| process.purpose == Purpose::Client).map(as_client).collect();
-    for process in processes {
-        let allowance = match process.purpose {
-            Purpose::Client => Some(memory.allowance(as_client(process), &clients)),
-            Purpose::Postmaster => Some(memory.first_allowance(&clients)),
-            Purpose::Other => None,
-        };
-        allow(process, allowance)?;
-    }
-    victims.choose(memory, &clients).map_or(Ok(()), |victim| terminate(agent, victim, memory))
-}
-
-fn allow(process: &ProcessMemory, more: Option<u64>) -> io::Result<()> {
-    match process.allow(more) {
-        Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
-        Err(error) => Err(error.into()),
+        // A client that is gone frees nothing more. The memory is measured afterwards, so that it does not count there either.
+        survey.processes.clients.retain(|client| send(client.pid, None).unwrap_or(true));
+        let (memory, clients) = (measure(&survey.group, &survey.processes)?, &survey.processes.clients);
+        if memory.may_rely_on(survey.memory) {
+            for victim in victims.choose(memory, clients, began.elapsed()) {
+                if send(victim.pid, Some(choose_signal(victim)))? && helpers.reports.send((victim, memory)).is_err() {
+                    return Ok(());
+                }
+            }
+        }
+        if memory.is_tight() {
+            // This choice has no effect, but it keeps the code of a real one in memory.
+            black_box(Victims::default().choose(Memory { used: memory.limit, ..memory }, clients, Duration::ZERO));
+        }
+        let is_due = surveyed_at.take_if(|at| memory.outdates(survey.memory) || at.elapsed() >= RENEW_EVERY).is_some();
+        if is_due && helpers.requests.send(()).is_err() {
+            return Ok(());
+        }
+        thread::sleep(memory.pause());
     }
 }
 
 /// Cancelling only the query would be unsafe. A cancel that arrives during the commit ends the wait for the replicas, and the client is
 /// then told of a commit that a failover could lose.
-fn terminate(agent: &Agent, victim: Client, memory: Memory) -> io::Result<()> {
-    match kill(Pid::from_raw(victim.pid), Signal::SIGTERM) {
-        Err(Errno::ESRCH) => return Ok(()),
-        sent => sent?,
+fn choose_signal(victim: Client) -> Signal {
+    if victim.kind == ClientKind::Program { Signal::SIGKILL } else { Signal::SIGTERM }
+}
+
+/// False if the process is gone.
+fn send(pid: i32, signal: Option<Signal>) -> io::Result<bool> {
+    match kill(Pid::from_raw(pid), signal) {
+        Err(Errno::ESRCH) => Ok(false),
+        sent => Ok(sent.map(|()| true)?),
     }
-    agent.server.vitals.sessions_ended_for_memory.fetch_add(1, Ordering::SeqCst);
-    let (pid, session_mib, limit_mib) = (victim.pid, victim.private >> 20, memory.limit >> 20);
-    tracing::warn!(
-        pid,
-        session_mib,
-        limit_mib,
-        "terminated the largest session, because the memory limit was nearly reached"
-    );
+}
+
+fn keep_surveying(agent: &Agent, requests: &Receiver<()>, surveys: &Sender<Survey>) -> io::Result<()> {
+    while requests.recv().is_ok() && survey(agent)?.is_some_and(|found| surveys.send(found).is_ok()) {}
     Ok(())
+}
+
+fn keep_reporting(agent: &Agent, ended: &Receiver<(Client, Memory)>) {
+    loop {
+        match ended.recv_timeout(REPORTED_FOR) {
+            Ok((victim, memory)) => report(agent, victim, memory),
+            Err(RecvTimeoutError::Timeout) => agent.board.update(|status| status.health.memory_shortage = None),
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+    }
+}
+
+fn report(agent: &Agent, victim: Client, memory: Memory) {
+    let whom = match victim.kind {
+        ClientKind::Program => "a program in the container",
+        ClientKind::IdleSession => "an idle session",
+        ClientKind::BusySession | ClientKind::Exiting => "a session",
+    };
+    agent.server.vitals.sessions_ended_for_memory.fetch_add(1, Ordering::SeqCst);
+    let (pid, session_mib, limit_mib) = (victim.pid, victim.size >> 20, memory.limit >> 20);
+    let what =
+        format!("{whom} with {session_mib} MiB was ended, because the limit of {limit_mib} MiB was nearly reached");
+    tracing::warn!(pid, session_mib, limit_mib, "{what}");
+    agent.board.update(|status| status.health.memory_shortage = Some(what));
 }

@@ -1,111 +1,195 @@
-//! The memory of each of PostgreSQL's processes, and the limit that makes its allocations fail. Needs only /proc.
+//! The memory of the container's processes, and which of them work for clients. Needs only /proc.
 
-use std::{fs, path::Path};
+use std::{
+    collections::BTreeMap,
+    fs::{self, File},
+    io::{self, Read},
+    path::Path,
+};
 
-use pgherd_core::agent_api::{POOLER_ROLE, REPLICATION_ROLE};
-use rustix::process::{Pid, Resource, Rlimit, getrlimit};
+use nix::unistd::{Pid, getpid, getppid};
+use pgherd_core::{
+    agent_api::METRICS_ROLE,
+    postgres::{
+        memory_guard::{Client, ClientKind},
+        roles::OWN_ROLES,
+    },
+};
 
 use super::{own_backends::is_own_backend, stray};
-use crate::base::os::set_limit;
 
-/// What a process does.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    /// It is the postmaster, or it has just started and has no title yet.
-    Postmaster,
-    /// It runs a client's queries.
-    Client,
-    /// It works for the server, for replication, or for pgherd.
-    Other,
-}
-
-/// One process. All sizes are in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ProcessMemory {
-    pub(crate) pid: i32,
-    pub(crate) purpose: Purpose,
-    /// The private memory that it has allocated, whether or not it has used it.
-    allocated: u64,
-    /// The private memory that it has used.
-    pub(crate) private: u64,
-    /// The kernel's tables for its pages. With large shared buffers and many sessions, they add up.
+/// What one pass over all processes has found.
+pub(crate) struct Processes {
+    pub(crate) clients: Vec<Client>,
+    /// The bytes of the kernel's tables for their pages. With large shared buffers and many sessions, they add up.
     pub(crate) page_tables: u64,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    /// It works for the server, for replication, or for pgherd.
+    Server,
+    Client(ClientKind),
+    ParallelWorker,
+    /// It is no part of PostgreSQL, and works for whoever has started it.
+    Program,
+}
+
+struct Process {
+    parent: i32,
+    purpose: Purpose,
+    private: u64,
+    page_tables: u64,
+}
+
 /// A process that ends meanwhile is left out.
-pub(crate) fn observe_processes(pgdata: &Path) -> Vec<ProcessMemory> {
-    let observe = |pid: nix::unistd::Pid| {
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        let read = |name| find_bytes(&status, name);
-        let purpose = if is_own_backend(pid.as_raw()) { Purpose::Other } else { find_purpose(&stray::read_title(pid)) };
-        let (allocated, private, page_tables) = (read("VmData:")?, read("RssAnon:")?, read("VmPTE:")?);
-        Some(ProcessMemory { pid: pid.as_raw(), purpose, allocated, private, page_tables })
+pub(crate) fn observe_processes(pgdata: &Path) -> io::Result<Processes> {
+    let pids = fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let all: BTreeMap<i32, Process> = pids.filter_map(|pid| Some((pid, observe_process(pid, pgdata)?))).collect();
+    let (own_group, supervisor) = (fs::read("/proc/self/cgroup")?, getppid().as_raw());
+    // A container for debugging can share the process IDs, but has its own memory.
+    let is_inside = |pid: i32| fs::read(format!("/proc/{pid}/cgroup")).is_ok_and(|group| group == own_group);
+    let as_client = |(&pid, process): (&i32, &Process)| {
+        let (kind, shared) = match process.purpose {
+            Purpose::Client(kind) => (kind, 0),
+            Purpose::ParallelWorker => (ClientKind::BusySession, sum_segments(&read_file(pid, "maps")?)),
+            Purpose::Program if pid != supervisor && !is_started_by_server(process, &all) && is_inside(pid) => {
+                (ClientKind::Program, 0)
+            }
+            Purpose::Program | Purpose::Server => return None,
+        };
+        Some(Client { pid, kind, size: process.private + process.page_tables + shared })
     };
-    stray::processes(pgdata).into_iter().filter_map(observe).collect()
+    let page_tables = all.values().map(|process| process.page_tables).sum();
+    Ok(Processes { clients: all.iter().filter_map(as_client).collect(), page_tables })
 }
 
-/// How much of the agent's own program is in memory. The kernel could take that back, but an agent that has to read its code from the disk
-/// again and again is too slow to renew the Lease.
-pub(crate) fn observe_own_code() -> u64 {
-    fs::read_to_string("/proc/self/status").ok().and_then(|status| find_bytes(&status, "RssFile:")).unwrap_or(0)
+fn observe_process(pid: i32, pgdata: &Path) -> Option<Process> {
+    let status = read_file(pid, "status")?;
+    // The kernel lists the fields in the order in which they are asked for here.
+    let mut lines = status.lines();
+    let mut next = |name: &str| lines.find_map(|line| line.strip_prefix(name)).map(str::trim);
+    let (name, state, parent) = (next("Name:")?, next("State:")?, next("PPid:")?.parse().ok()?);
+    let mut next_bytes = |name| Some(next(name)?.strip_suffix(" kB")?.parse::<u64>().ok()? * 1024);
+    let sizes = next_bytes("RssAnon:").zip(next_bytes("VmPTE:"));
+    let purpose = match name {
+        _ if state.starts_with('Z') => return None,
+        _ if sizes.is_none() => Purpose::Client(ClientKind::Exiting),
+        _ if pid == getpid().as_raw() || is_own_backend(pid) => Purpose::Server,
+        "postgres" => observe_purpose(pid, pgdata),
+        _ => Purpose::Program,
+    };
+    let (private, page_tables) = sizes.unwrap_or_default();
+    Some(Process { parent, purpose, private, page_tables })
 }
 
-fn find_bytes(status: &str, name: &str) -> Option<u64> {
-    let value = status.lines().find_map(|line| line.strip_prefix(name))?;
-    value.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
+/// The files of /proc have no size, so the usual functions would read them in many small steps.
+fn read_file(pid: i32, name: &str) -> Option<String> {
+    let mut bytes = Vec::with_capacity(4096);
+    File::open(format!("/proc/{pid}/{name}")).ok()?.read_to_end(&mut bytes).ok()?;
+    Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-impl ProcessMemory {
-    /// The bytes that the process has allocated since it was observed.
-    pub(crate) fn observe_allocated_since(&self) -> u64 {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.pid)).unwrap_or_default();
-        find_bytes(&status, "VmData:").map_or(0, |allocated| allocated.saturating_sub(self.allocated))
+/// A server on another data directory belongs to an upgrade.
+fn observe_purpose(pid: i32, pgdata: &Path) -> Purpose {
+    match (fs::read_link(format!("/proc/{pid}/cwd")), stray::read_title(Pid::from_raw(pid))) {
+        (_, title) if title.is_empty() => Purpose::Client(ClientKind::Exiting),
+        (Ok(folder), title) if folder == pgdata => find_purpose(&title),
+        _ => Purpose::Server,
     }
-
-    /// Lets the process allocate `more` bytes, or with None as many as the agent may. Shared memory and the stack don't count.
-    pub(crate) fn allow(&self, more: Option<u64>) -> rustix::io::Result<()> {
-        let own = getrlimit(Resource::Data);
-        let current = more.map(|more| self.allocated.saturating_add(more)).into_iter().chain(own.current).min();
-        let pid = Pid::from_raw(self.pid).ok_or(rustix::io::Errno::SRCH)?;
-        set_limit(pid, Resource::Data, Rlimit { current, ..own })
-    }
 }
 
-/// The title of a session has its role, its database, and then `[local]` or an address with a port in brackets.
+/// The title of a session has its role, its database, then `[local]` or an address with a port in brackets, and what it does.
 fn find_purpose(title: &str) -> Purpose {
-    if !title.starts_with("postgres: ") {
-        return Purpose::Postmaster;
+    let title = title.split('\0').next().unwrap_or_default().trim_end();
+    let Some((_cluster, rest)) = title.strip_prefix("postgres: ").and_then(|rest| rest.split_once(": ")) else {
+        return Purpose::Server;
+    };
+    if rest.starts_with("parallel worker ") {
+        return Purpose::ParallelWorker;
     }
     let is_address = |word: &str| {
         let port = word.strip_suffix(')').and_then(|rest| rest.rsplit_once('('));
         word == "[local]" || port.is_some_and(|(_, port)| port.parse::<u16>().is_ok())
     };
-    let is_spared =
-        ["walsender", POOLER_ROLE, REPLICATION_ROLE].iter().any(|word| stray::is_of_kind(title, &format!("{word} ")));
-    let is_session = title.split([' ', '\0']).any(is_address) && !is_spared;
-    if is_session || stray::is_of_kind(title, "parallel worker ") { Purpose::Client } else { Purpose::Other }
+    let mut words = rest.trim_start_matches("walsender ").split(' ');
+    // The queries for metrics are the user's.
+    let is_own = words.next().is_some_and(|role| OWN_ROLES.contains(&role) && role != METRICS_ROLE);
+    if is_own || !words.any(is_address) {
+        return Purpose::Server;
+    }
+    Purpose::Client(if words.eq(["idle"]) { ClientKind::IdleSession } else { ClientKind::BusySession })
+}
+
+/// Whether the nearest ancestor that is no mere program is the agent or a part of the server. `kubectl exec` gives a program none.
+fn is_started_by_server(process: &Process, all: &BTreeMap<i32, Process>) -> bool {
+    let mut ancestors = std::iter::successors(Some(process), |process| all.get(&process.parent)).take(all.len());
+    ancestors.find(|process| process.purpose != Purpose::Program).is_some_and(|it| it.purpose == Purpose::Server)
+}
+
+/// The bytes of dynamic shared memory in a process's `maps`. A parallel query keeps its hash tables there, and fails with its worker.
+fn sum_segments(maps: &str) -> u64 {
+    let measure = |line: &str| {
+        let (start, end) = line.split(' ').next()?.split_once('-')?;
+        u64::from_str_radix(end, 16).ok()?.checked_sub(u64::from_str_radix(start, 16).ok()?)
+    };
+    maps.lines().filter(|line| line.contains("/dev/shm/PostgreSQL.")).filter_map(measure).sum()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const BUSY: Purpose = Purpose::Client(ClientKind::BusySession);
+
     #[test]
-    fn only_sessions_and_their_parallel_workers_are_clients() {
+    fn only_the_sessions_of_users_and_their_parallel_workers_are_clients() {
         for (title, purpose) in [
-            ("app app 10.244.1.7(41234) SELECT", Purpose::Client),
-            ("archiver logs fd00::7(41234)\0\0", Purpose::Client),
-            ("postgres postgres [local] DO", Purpose::Client),
-            ("parallel worker for PID 71 ", Purpose::Client),
-            ("walsender capture app 10.244.2.3(5000) START_REPLICATION", Purpose::Other),
-            ("pgherd_replication postgres 10.244.2.3(5000) SELECT", Purpose::Other),
-            ("startup recovering 000000010000000000000003", Purpose::Other),
-            ("checkpointer ", Purpose::Other),
-            ("autovacuum worker app", Purpose::Other),
-            ("logical replication apply worker for subscription 16400 ", Purpose::Other),
+            ("app app 10.244.1.7(41234) SELECT", BUSY),
+            ("app app 10.244.1.7(41234) idle\0\0", Purpose::Client(ClientKind::IdleSession)),
+            ("app app 10.244.1.7(41234) idle in transaction", BUSY),
+            ("archiver logs fd00::7(41234)\0\0", BUSY),
+            ("postgres postgres [local] DO", BUSY),
+            ("parallel worker for PID 71 ", Purpose::ParallelWorker),
+            ("walsender capture app 10.244.2.3(5000) START_REPLICATION", BUSY),
+            ("walsender pgherd_replication 10.244.2.3(5000) streaming 0/3000060", Purpose::Server),
+            ("pgherd_replication postgres 10.244.2.3(5000) SELECT", Purpose::Server),
+            ("startup recovering 000000010000000000000003", Purpose::Server),
+            ("checkpointer ", Purpose::Server),
+            ("autovacuum worker app", Purpose::Server),
+            ("logical replication apply worker for subscription 16400 ", Purpose::Server),
         ] {
             assert_eq!(find_purpose(&format!("postgres: shop: {title}")), purpose, "{title}");
         }
-        assert_eq!(find_purpose("/usr/lib/postgresql/17/bin/postgres\0-D\0/data"), Purpose::Postmaster);
+        assert_eq!(find_purpose("/usr/lib/postgresql/17/bin/postgres\0-D\0/data"), Purpose::Server);
+    }
+
+    #[test]
+    fn a_program_is_spared_only_if_the_agent_or_the_server_has_started_it() {
+        let (program, server) = (Purpose::Program, Purpose::Server);
+        // The supervisor, the agent, the postmaster and a session; then the shell of an archive command, that command, and three clients.
+        let tree = [
+            (0, program),
+            (1, server),
+            (2, server),
+            (3, BUSY),
+            (3, program),
+            (5, program),
+            (4, program),
+            (0, program),
+            (1, program),
+        ];
+        let all: BTreeMap<i32, Process> =
+            (1..).zip(tree.map(|(parent, purpose)| Process { parent, purpose, private: 0, page_tables: 0 })).collect();
+        assert_eq!(
+            [5, 6, 7, 8, 9].map(|pid| is_started_by_server(&all[&pid], &all)),
+            [true, true, false, false, false]
+        );
+    }
+
+    #[test]
+    fn a_worker_answers_for_dynamic_shared_memory_and_not_for_the_buffers() {
+        let maps = "1000-3000 rw-s 0 0:1 2 /dev/shm/PostgreSQL.7\n4000-9000 rw-s 0 0:1 3 /dev/zero (deleted)\n";
+        assert_eq!(sum_segments(maps), 0x2000);
     }
 }

@@ -32,7 +32,7 @@ pub struct Vitals {
     pub connection_begun: LastTime,
     /// That connection got an answer or an error.
     pub connection_ended: LastTime,
-    /// How many sessions the memory guard has terminated.
+    /// How many sessions and programs the memory guard has terminated.
     pub sessions_ended_for_memory: AtomicU64,
 }
 

@@ -11,9 +11,9 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::{
             ARCHIVING, BACKUP_HEALTHY, BACKUPS_KEPT, CERTIFICATES_CURRENT, CLEANUP_PROCEEDS, DATA_INTACT,
-            FAILOVER_BLOCKED, INSTANCES_CURRENT, POOLER_AVAILABLE, POOLER_SECURE, PRIMARY_AVAILABLE, READY,
-            RECOVERY_SKIPPED, REPLICAS_READY, RESTORED_ON_CREATE, SCHEDULES_HEALTHY, SCRIPTS_CURRENT, SPEC_FOLLOWED,
-            STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
+            FAILOVER_BLOCKED, INSTANCES_CURRENT, MEMORY_SUFFICIENT, POOLER_AVAILABLE, POOLER_SECURE, PRIMARY_AVAILABLE,
+            READY, RECOVERY_SKIPPED, REPLICAS_READY, RESTORED_ON_CREATE, SCHEDULES_HEALTHY, SCRIPTS_CURRENT,
+            SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
         },
         postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
@@ -21,7 +21,7 @@ use pgherd_crds::{
 };
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 16] = [
+const WARNINGS: [(&str, &str, &[Reason]); 17] = [
     (
         STANDBY,
         "Observe",
@@ -54,6 +54,7 @@ const WARNINGS: [(&str, &str, &[Reason]); 16] = [
         "Observe",
         &[Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase, Reason::BackupStalled],
     ),
+    (MEMORY_SUFFICIENT, "Observe", &[Reason::MemoryShort]),
     (BACKUPS_KEPT, "Observe", &[Reason::BackupGone]),
     (RESTORED_ON_CREATE, "Observe", &[Reason::NotRestoredOnCreate, Reason::RestNotNoted]),
     (SCHEDULES_HEALTHY, "Observe", &[Reason::BackupOverdue]),

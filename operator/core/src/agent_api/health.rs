@@ -46,6 +46,9 @@ pub struct Health {
     /// The last time that PostgreSQL ended because one of its processes was killed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_kill: Option<Incident>,
+    /// What the memory guard has done last, if that was within the last hour.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory_shortage: Option<String>,
     /// The last time that the agent restored pgherd's own roles and grants.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_repair: Option<Incident>,

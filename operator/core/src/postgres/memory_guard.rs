@@ -1,167 +1,227 @@
-//! Which client sessions must give way when an instance runs out of memory. The kernel would kill a process, and that ends all sessions.
+//! Which clients must end when an instance runs out of memory. The kernel would kill a process, and that ends all sessions.
 //!
-//! There are two means. Each session has an allowance, and an allocation beyond it fails with PostgreSQL's own error "out of memory". That
-//! alone is not enough, because a process can use pages that it has allocated earlier, and several sessions can use their allowances at
-//! the same time. So the largest session is terminated when half of the reserve is gone.
+//! Only memory that is really used counts. PostgreSQL allocates much that it never uses, so a limit on allocations would refuse
+//! statements that fit.
 
-use std::time::Duration;
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 const MIB: u64 = 1 << 20;
-/// A session may always grow to this size, and a smaller one is never terminated. It would free too little.
-const SMALL_SESSION: u64 = 8 * MIB;
-/// A session that is this many times as large as another one has to give way to it.
-const MUCH_LARGER: u64 = 2;
-/// The sessions together are assumed to take at most this many bytes in a millisecond.
+/// A smaller client frees little, so it is ended only when half of the reserve is gone too.
+const SMALL_CLIENT: u64 = 4 * MIB;
+/// An idle session loses no work by ending, so it is chosen before a busy one of up to this many times its size.
+const IDLE_WEIGHT: u64 = 2;
+/// A client that takes this much more during a shortage could use up the reserve before the others have ended.
+const DANGEROUS_GROWTH: u64 = 2 * MIB;
+/// After this time, the guard no longer counts on the memory of a client that it has told to end.
+const END_TIMEOUT: Duration = Duration::from_secs(3);
+/// The clients together are assumed to take at most this many bytes in a millisecond.
 const FASTEST_GROWTH: u64 = 4 * MIB;
 /// The guard measures at most this often.
-pub const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
+const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
 
 /// The memory of the container, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Memory {
     /// Above this, the kernel kills.
     pub limit: u64,
-    /// What the kernel can't take back, and the agent's code. The cache of other files does not count.
+    /// What the kernel can't take back. The cache of files does not count.
     pub used: u64,
 }
 
-/// A client's session, or one of its parallel workers.
+/// A process that works for a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Client {
-    /// Its process.
+    /// Its process ID.
     pub pid: i32,
+    /// What it is.
+    pub kind: ClientKind,
     /// The bytes that it would free by ending.
-    pub private: u64,
+    pub size: u64,
+}
+
+/// What a [`Client`] is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientKind {
+    /// A session that runs a statement or has an open transaction, or one of its parallel workers.
+    BusySession,
+    /// A session between two transactions.
+    IdleSession,
+    /// A program in the container, such as psql.
+    Program,
+    /// A process that is exiting. The kernel no longer shows its size, although it may still hold the memory.
+    Exiting,
 }
 
 impl Memory {
-    /// This part of the limit stays free for the other processes, and for the time that a session needs to give its memory back.
-    #[must_use]
-    pub fn reserve(self) -> u64 {
-        (self.limit / 32).clamp(24 * MIB, 256 * MIB)
+    /// This part of the limit is kept for the code of the programs, and for the time that a client needs to end. Without it, the
+    /// kernel evicts the agent's code, and the agent is then too slow to renew the Lease.
+    fn reserve(self) -> u64 {
+        (self.limit / 32).clamp(64 * MIB, 256 * MIB).min(self.limit / 10)
     }
 
-    /// What the sessions may still take.
-    #[must_use]
-    pub fn free(self) -> u64 {
-        self.limit.saturating_sub(self.used).saturating_sub(self.reserve())
+    fn free(self) -> u64 {
+        self.limit.saturating_sub(self.used)
     }
 
-    /// The time until the next measurement. The sessions can't use up the free memory within it.
+    /// Whether a part of the reserve is in use.
+    #[must_use]
+    pub fn is_short(self) -> bool {
+        self.free() < self.reserve()
+    }
+
+    /// The time until the next measurement. The clients can't reach the reserve within it.
     #[must_use]
     pub fn pause(self) -> Duration {
-        Duration::from_millis(self.free() / FASTEST_GROWTH).clamp(SHORTEST_PAUSE, Duration::from_secs(1))
+        let room = self.free().saturating_sub(self.reserve());
+        Duration::from_millis(room / FASTEST_GROWTH).clamp(SHORTEST_PAUSE, Duration::from_secs(1))
     }
 
-    /// Whether allowances that were given at `earlier` have to be given again.
+    /// Whether a shortage could begin within moments.
     #[must_use]
-    pub fn differs_from(self, earlier: Self) -> bool {
-        self.limit != earlier.limit || self.used.abs_diff(earlier.used) > self.tolerance()
+    pub fn is_tight(self) -> bool {
+        self.free() < self.reserve() * 4
     }
 
-    /// A change by fewer bytes needs no new allowances.
+    /// Whether the sizes that the clients had at `earlier` have to be read again.
     #[must_use]
-    pub fn tolerance(self) -> u64 {
-        (self.free() / 8).max(MIB)
+    pub fn outdates(self, earlier: Self) -> bool {
+        let tolerance = if self.is_short() { MIB } else { self.reserve() / 4 };
+        self.is_short() != earlier.is_short() || (self.is_tight() && self.used.abs_diff(earlier.used) > tolerance)
     }
 
-    /// Whether a session of this size could use up its allowance by a few allocations of its own size.
+    /// Whether victims may be chosen by the sizes from `earlier`. Outdated sizes will do only if there is no time to wait for new ones.
     #[must_use]
-    pub fn is_large(self, private: u64) -> bool {
-        private >= SMALL_SESSION && self.is_tight_for(private)
-    }
-
-    /// Whether the free memory is less than four times this size.
-    fn is_tight_for(self, private: u64) -> bool {
-        private > self.free() / 4
-    }
-
-    /// How many more bytes `client` may allocate: the free memory, and that of the sessions that have to give way to it.
-    ///
-    /// A small session gets half as much again. It may double a buffer before it is seen again, and never use that buffer's second half.
-    #[must_use]
-    pub fn allowance(self, client: Client, clients: &[Client]) -> u64 {
-        let larger = clients.iter().filter(|other| other.private > client.private.saturating_mul(MUCH_LARGER));
-        let allowance = self.free().saturating_add(larger.map(|other| other.private).sum());
-        let unused = if self.is_tight_for(client.private) { 0 } else { self.free() / 2 };
-        allowance.saturating_add(unused).max(SMALL_SESSION.saturating_sub(client.private))
-    }
-
-    /// The allowance that a new process inherits. It is generous, because the process may turn out to be no client.
-    #[must_use]
-    pub fn first_allowance(self, clients: &[Client]) -> u64 {
-        self.allowance(Client { pid: 0, private: 0 }, clients).max(self.limit / 2)
+    pub fn may_rely_on(self, earlier: Self) -> bool {
+        !self.outdates(earlier) || (earlier.is_tight() && self.free() < self.reserve() * 7 / 8)
     }
 }
 
-/// The sessions that were told to end and still exist.
+/// The clients that were told to end and still exist.
 #[derive(Clone, Debug, Default)]
 pub struct Victims {
-    pids: Vec<i32>,
-    /// The memory in use when the last one was chosen.
-    used: u64,
+    /// By process ID: when it was told, and its last known size.
+    ending: BTreeMap<i32, (Duration, u64)>,
+    /// The size that each client had when the first of them was chosen.
+    sizes_before: BTreeMap<i32, u64>,
 }
 
 impl Victims {
-    /// The session that must be terminated now, if any. While earlier victims are still ending, another one is chosen only if the
-    /// shortage has grown.
-    pub fn choose(&mut self, memory: Memory, clients: &[Client]) -> Option<Client> {
-        self.pids.retain(|pid| clients.iter().any(|client| client.pid == *pid));
-        let is_short = memory.limit.saturating_sub(memory.used) < memory.reserve() / 2;
-        let has_grown = memory.used > self.used.saturating_add(memory.reserve() / 16);
-        if !is_short || !(self.pids.is_empty() || has_grown) {
-            return None;
+    /// The clients that must end now. `now` is the time since any fixed moment.
+    pub fn choose(&mut self, memory: Memory, clients: &[Client], now: Duration) -> Vec<Client> {
+        let expected = self.count_expected(clients, now);
+        if expected == 0 {
+            self.sizes_before = clients.iter().map(|client| (client.pid, client.size)).collect();
         }
-        let candidates =
-            clients.iter().filter(|client| client.private >= SMALL_SESSION && !self.pids.contains(&client.pid));
-        let victim = *candidates.max_by_key(|client| client.private)?;
-        self.pids.push(victim.pid);
-        self.used = memory.used;
-        Some(victim)
+        if !memory.is_short() {
+            return Vec::new();
+        }
+        let mut others = clients.to_vec();
+        others.retain(|client| client.kind != ClientKind::Exiting && !self.ending.contains_key(&client.pid));
+        others.sort_by_key(|client| {
+            Reverse(client.size.saturating_mul(if client.kind == ClientKind::IdleSession { IDLE_WEIGHT } else { 1 }))
+        });
+        let (reserve, free) = (memory.reserve(), memory.free().saturating_add(expected));
+        let mut chosen = choose_enough(&others, SMALL_CLIENT, free, reserve)
+            .or_else(|| choose_enough(&others, 0, free, reserve / 2))
+            .unwrap_or_default();
+        if chosen.is_empty() && memory.free() < reserve * 3 / 4 {
+            chosen.extend(others.iter().find(|client| self.has_grown(client)));
+        }
+        self.ending.extend(chosen.iter().map(|client| (client.pid, (now, client.size))));
+        chosen
     }
+
+    /// Forgets the victims that are gone, and returns the bytes that the others are about to free.
+    fn count_expected(&mut self, clients: &[Client], now: Duration) -> u64 {
+        self.ending.retain(|pid, (_, size)| {
+            let Some(client) = clients.iter().find(|client| client.pid == *pid) else { return false };
+            if client.kind != ClientKind::Exiting {
+                *size = client.size;
+            }
+            true
+        });
+        self.ending.values().filter(|(told, _)| now.saturating_sub(*told) < END_TIMEOUT).map(|(_, size)| size).sum()
+    }
+
+    fn has_grown(&self, client: &Client) -> bool {
+        let before = self.sizes_before.get(&client.pid).copied().unwrap_or_default();
+        client.size >= before.max(SMALL_CLIENT).saturating_add(DANGEROUS_GROWTH)
+    }
+}
+
+/// The first clients of at least the size `smallest` whose end makes `wanted` bytes free. None if ending all of them would not help.
+fn choose_enough(ranked: &[Client], smallest: u64, mut free: u64, wanted: u64) -> Option<Vec<Client>> {
+    let (mut candidates, mut chosen) = (ranked.iter().filter(|client| client.size >= smallest), Vec::new());
+    while free < wanted {
+        let client = candidates.next()?;
+        free = free.saturating_add(client.size);
+        chosen.push(*client);
+    }
+    Some(chosen)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{ClientKind::*, *};
 
-    fn memory(used_mib: u64) -> Memory {
-        Memory { limit: 1024 * MIB, used: used_mib * MIB }
+    /// Chooses among clients with the process IDs 1, 2 and so on. The limit is 500 MiB, so the reserve is 50.
+    fn choose(victims: &mut Victims, second: u64, used_mib: u64, sizes_mib: &[(ClientKind, u64)]) -> Vec<i32> {
+        let clients = (1..).zip(sizes_mib).map(|(pid, (kind, size))| Client { pid, kind: *kind, size: size * MIB });
+        let memory = Memory { limit: 500 * MIB, used: used_mib * MIB };
+        let chosen = victims.choose(memory, &clients.collect::<Vec<_>>(), Duration::from_secs(second));
+        chosen.iter().map(|client| client.pid).collect()
     }
 
-    fn clients(sizes_mib: &[u64]) -> Vec<Client> {
-        (1..).zip(sizes_mib).map(|(pid, size)| Client { pid, private: size * MIB }).collect()
-    }
-
-    fn allowances(used_mib: u64, sizes_mib: &[u64]) -> Vec<u64> {
-        let clients = clients(sizes_mib);
-        clients.iter().map(|client| memory(used_mib).allowance(*client, &clients) / MIB).collect()
-    }
-
-    #[test]
-    fn a_large_session_may_take_all_but_the_reserve_and_a_small_one_may_allocate_more() {
-        assert_eq!(allowances(400, &[300]), [592]);
-        assert_eq!(allowances(100, &[2]), [892 + 446]);
-        assert_eq!(memory(100).first_allowance(&clients(&[2])), (894 + 446) * MIB);
+    fn choose_first(used_mib: u64, sizes_mib: &[(ClientKind, u64)]) -> Vec<i32> {
+        choose(&mut Victims::default(), 0, used_mib, sizes_mib)
     }
 
     #[test]
-    fn only_the_largest_sessions_are_refused_when_the_memory_is_used_up() {
-        assert_eq!(allowances(992, &[500, 300, 40, 2]), [0, 0, 800, 840]);
-        assert_eq!(allowances(992, &[3, 3, 3]), [5, 5, 5], "small sessions go on");
-        assert_eq!(memory(1000).first_allowance(&[]), 512 * MIB, "so do the server's own new processes");
+    fn nobody_ends_while_a_tenth_of_any_limit_is_free() {
+        for limit in [100, 256, 512, 1024, 65_536].map(|mib| mib * MIB) {
+            let client = Client { pid: 1, kind: BusySession, size: limit / 2 };
+            let choose = |used| Victims::default().choose(Memory { limit, used }, &[client], Duration::ZERO);
+            assert_eq!((choose(limit / 10 * 9), choose(limit - MIB)), (vec![], vec![client]), "{limit}");
+        }
     }
 
     #[test]
-    fn the_largest_session_is_terminated_and_the_next_one_only_if_that_was_not_enough() {
-        let (all, mut victims) = (clients(&[200, 500, 100, 7]), Victims::default());
-        let mut choose =
-            |used_mib, clients: &[Client]| victims.choose(memory(used_mib), clients).map(|victim| victim.pid);
-        assert_eq!(choose(1000, &all), None);
-        assert_eq!(choose(1010, &all), Some(2));
-        assert_eq!(choose(1011, &all), None, "it needs time to end");
-        assert_eq!(choose(1014, &all), Some(1));
-        assert_eq!(choose(1014, &all[2..]), Some(3));
-        assert_eq!(choose(1020, &all[3..]), None, "ending a small session would not help");
+    fn the_largest_client_ends_alone_even_if_it_is_a_program() {
+        assert_eq!(choose_first(455, &[(IdleSession, 22), (Program, 300), (BusySession, 40)]), [2]);
+    }
+
+    #[test]
+    fn the_idle_sessions_of_a_pool_end_until_there_is_room() {
+        let pool = [(BusySession, 10), (IdleSession, 7), (IdleSession, 7), (IdleSession, 7)];
+        assert_eq!(choose_first(460, &pool), [2, 3]);
+    }
+
+    #[test]
+    fn nobody_ends_for_a_shortage_that_this_would_not_cure() {
+        let small = [(IdleSession, 3); 4];
+        assert_eq!(choose_first(460, &small), [0; 0], "small sessions may use half of the reserve");
+        assert_eq!(choose_first(480, &small), [1, 2]);
+        assert_eq!(choose_first(490, &small), [0; 0]);
+    }
+
+    #[test]
+    fn a_victim_gets_time_to_end_unless_another_client_keeps_growing() {
+        let (victims, innocent) = (&mut Victims::default(), (BusySession, 60));
+        assert_eq!(choose(victims, 0, 451, &[(BusySession, 200), innocent, (BusySession, 20)]), [1]);
+        assert_eq!(choose(victims, 0, 471, &[(BusySession, 220), innocent, (BusySession, 20)]), [0; 0]);
+        assert_eq!(choose(victims, 1, 471, &[(Exiting, 0), innocent, (BusySession, 20)]), [0; 0]);
+        assert_eq!(choose(victims, 1, 476, &[(Exiting, 0), innocent, (BusySession, 25)]), [3]);
+        assert_eq!(choose(victims, 5, 476, &[(Exiting, 0), innocent, (BusySession, 25)]), [2], "the victims hang");
+    }
+
+    #[test]
+    fn outdated_sizes_count_only_in_a_hurry_and_never_if_they_are_from_before_the_growth() {
+        let at = |used_mib| Memory { limit: 1024 * MIB, used: used_mib * MIB };
+        assert!(!at(600).outdates(at(300)), "far from the limit, the clients are not read more often");
+        assert!(at(900).outdates(at(880)));
+        assert!(at(962).may_rely_on(at(962)));
+        assert!(!at(962).may_rely_on(at(950)));
+        assert!(at(970).may_rely_on(at(950)));
+        assert!(!at(970).may_rely_on(at(300)));
     }
 }

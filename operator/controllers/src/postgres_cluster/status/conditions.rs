@@ -10,6 +10,7 @@ mod current;
 mod damage;
 mod kept_backups;
 mod lost_commits;
+mod memory;
 mod parameters;
 mod pooler;
 mod primary;
@@ -171,6 +172,7 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         volumes::volumes_stay(input),
         volumes_have_room(input),
         cleanup::cleanup_proceeds(input),
+        memory::memory_sufficient(input),
         slots_survive(input),
         kept_backups::backups_kept(input),
         collations_current(input),

@@ -203,3 +203,15 @@ fn a_first_backup_setup_raises_no_alarm_while_the_instances_restart_for_it() {
         assert_eq!(value(&round.next(), "BackupHealthy"), ("False", reason));
     }
 }
+
+#[test]
+fn an_intervention_of_the_memory_guard_is_shown_for_as_long_as_the_agent_reports_it() {
+    let mut round = Round::new(WITH_STORE, settled(at(1), "1", 0));
+    let well = round.next();
+    round.health(1).memory_shortage = Some("a session was ended".into());
+    let short = round.next();
+    assert_eq!(events(&well, &short), ["MemoryShort"]);
+    assert!(short.attention.unwrap().contains("MemoryShort"));
+    round.health(1).memory_shortage = None;
+    assert_eq!(round.next().attention, well.attention);
+}
