@@ -6,6 +6,7 @@ use pgherd_e2e::{
     kubectl::{apply, kubectl},
     namespace::{remove, with_namespace},
     postgres::psql,
+    store,
     wait::{Polled, until},
 };
 use serde_json::{Value, json};
@@ -66,7 +67,10 @@ async fn share(cluster: &Cluster) -> Result<()> {
     for (name, _, words) in &attempts {
         expect(CHAT, name, "RoleRefused", words).await?;
     }
+    psql(HOME, "shared-0", "app", "COMMENT ON ROLE chat IS 'Owner: team chat'").await?;
+    expect_harmless_conflict(cluster).await?;
     expect_boundary().await?;
+    expect_own_copy(cluster).await?;
 
     // The thief's object is now the older one.
     kubectl(WIKI, &["delete", "pgr/wiki"]).await?;
@@ -89,6 +93,30 @@ async fn share(cluster: &Cluster) -> Result<()> {
     let roles = "SELECT string_agg(rolname, ' ' ORDER BY rolname) FROM pg_roles WHERE rolname IN ('app', 'chat', 'reader', 'wiki')";
     let left = psql(HOME, "shared-0", "wiki", &format!("SELECT text || ': ' || ({roles}) FROM pages")).await?;
     claim(left == "kept: app reader wiki", || format!("these are left: {left}"))
+}
+
+/// The cluster's own spec declares the name of a tenant's role.
+async fn expect_harmless_conflict(cluster: &Cluster) -> Result<()> {
+    cluster.patch(json!({"spec": {"roles": [{"name": "chat"}]}})).await?;
+    let (reason, message) = cluster.wait_condition("RolesCurrent", "False").await?;
+    claim(reason == "RoleRefused" && message.contains(CHAT), || format!("{reason}: {message}"))?;
+    cluster.wait_ready(1).await?;
+    declare("chat", json!({"databases": [{"name": "chat"}], "connectionLimit": 7})).await?;
+    kubectl(CHAT, &["wait", "pgr/chat", "--for=jsonpath={.status.observedGeneration}=2", "--timeout=5m"]).await?;
+    expect(CHAT, "chat", "Ready", "").await?;
+    cluster.patch(json!({"spec": {"roles": null}})).await
+}
+
+/// The wiki's team restores the shared cluster in its own namespace, and declares the roles of both tenants there.
+async fn expect_own_copy(shared: &Cluster) -> Result<()> {
+    store::provide_credentials(&shared.client, WIKI).await?;
+    let roles = "  roles: [{name: wiki, databases: [{name: wiki}]}, {name: chat}]\n";
+    let recovery = format!("{}          prefix: {HOME}\n", manifests::recovery_from_bucket("shared"));
+    apply(WIKI, &manifests::cluster("own", 1, &format!("{roles}{recovery}"))).await?;
+    let copy = Cluster::new(&shared.client, WIKI, "own");
+    copy.wait_ready(1).await?;
+    copy.wait_condition("RolesCurrent", "True").await?;
+    kubectl(WIKI, &["delete", "pgc/own"]).await.map(drop)
 }
 
 /// A role of the chat's namespace, which is dropped with its object.

@@ -50,6 +50,8 @@ pub enum RolesUnavailable {
 enum Refusal {
     #[error("{0}")]
     Rule(String),
+    #[error("{0}")]
+    ForeignRole(String),
     #[error("the extension \"{0}\" waits until every instance has the files of spec.postgresql.extensionImages")]
     ExtensionHeld(String),
     #[error(transparent)]
@@ -64,7 +66,8 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
     if agent.lease.led_term().is_none() || !agent.server.admission.is_open(agent.server.postgres.generation()) {
         return Err(RolesUnavailable::NotPrimary);
     }
-    let sessions = Sessions { agent, request };
+    let config = agent.config();
+    let sessions = Sessions { agent, request, home: &config.namespace };
     let session = sessions.open("postgres").await?;
     if request.ends_migration {
         let refusal = own::drop_migration_role(&session, &sessions).await.err();
@@ -76,11 +79,11 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
     if request.is_whole_spec {
         replaced.extend(own::check_app_password(agent, &session, &request.roles).await?);
     }
-    tenants::close_databases(&session, request).await?;
+    tenants::close_databases(&session, &sessions).await?;
     // Roles first: one may be a member of another, or read its database.
     let mut made = Vec::new();
     for role in &request.roles {
-        match make_role(&session, request, role).await {
+        match make_role(&session, &sessions, role).await {
             Ok(is_replaced) => {
                 replaced.extend(is_replaced.then(|| role.name.clone()));
                 problems.extend(warn_of_hash(role));
@@ -91,7 +94,7 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
     }
     for role in &made {
         for group in &role.in_roles {
-            let refusal = join(&session, request, role, group).await.err();
+            let refusal = join(&session, &sessions, role, group).await.err();
             problems.extend(refusal.map(|refusal| describe(&role.name, Lack::Part, &refusal)));
         }
     }
@@ -106,9 +109,9 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
     if request.is_whole_spec {
         problems.extend(own::find_app_problems(&session, &sessions, &request.roles).await?);
     }
-    tenants::close_databases(&session, request).await?;
+    tenants::close_databases(&session, &sessions).await?;
     for role in &request.dropped {
-        if tenants::observe_belonging(&session, request, role).await? == Belonging::Foreign {
+        if tenants::observe_belonging(&session, &sessions, role).await? == Belonging::Foreign {
             problems.push(RoleProblem::new(
                 role,
                 Lack::Nothing,
@@ -123,7 +126,10 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
 
 fn describe(role: &str, lacks: Lack, refusal: &Refusal) -> RoleProblem {
     tracing::warn!(role, error = %refusal, "failed to make a role as declared");
-    RoleProblem::new(role, lacks, refusal.to_string())
+    RoleProblem {
+        is_foreign: matches!(refusal, Refusal::ForeignRole(_)),
+        ..RoleProblem::new(role, lacks, refusal.to_string())
+    }
 }
 
 /// Other operators store such a text as it is. Here it is the password, and applications that read the connection Secret depend on that.
@@ -137,6 +143,8 @@ fn warn_of_hash(role: &WantedRole) -> Option<RoleProblem> {
 struct Sessions<'a> {
     agent: &'a Agent,
     request: &'a RolesRequest,
+    /// The cluster's own namespace.
+    home: &'a str,
 }
 
 impl Sessions<'_> {
@@ -154,20 +162,20 @@ impl Sessions<'_> {
 }
 
 /// True where its password was replaced.
-async fn make_role(session: &Session, request: &RolesRequest, role: &WantedRole) -> Result<bool, Refusal> {
+async fn make_role(session: &Session, sessions: &Sessions<'_>, role: &WantedRole) -> Result<bool, Refusal> {
     if let Some(why) = why_reserved(&role.name) {
         return Err(Refusal::Rule(format!("the role \"{}\" can't be made: {why}", role.name)));
     }
     if role.ordinary {
         refuse_power(session, role, has_role(session, &role.name).await?).await?;
     }
-    tenants::claim_role(session, request, role).await?;
+    tenants::claim_role(session, sessions, role).await?;
     Ok(put_role(session, role).await?)
 }
 
 /// The group is checked again, because another namespace may have created it since the role was made.
-async fn join(session: &Session, request: &RolesRequest, role: &WantedRole, group: &str) -> Result<(), Refusal> {
-    if tenants::refuse_foreign_group(session, request, role, group).await? == Belonging::Absent {
+async fn join(session: &Session, sessions: &Sessions<'_>, role: &WantedRole, group: &str) -> Result<(), Refusal> {
+    if tenants::refuse_foreign_group(session, sessions, role, group).await? == Belonging::Absent {
         return Err(Refusal::Rule(format!(
             "the role \"{group}\" does not exist: declare it, or remove it from inRoles"
         )));

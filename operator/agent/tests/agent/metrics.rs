@@ -14,7 +14,7 @@ use tokio::{
 
 use crate::support::{
     Cluster, free_port, ran_as_postgres,
-    takeover::{bring_up, first_register},
+    takeover::{bring_up, first_register, session},
 };
 
 /// None while the port is closed.
@@ -64,6 +64,33 @@ async fn metrics_are_served_as_long_as_they_are_asked_for() {
 
     primary.config.send_replace(Arc::new(cluster.config.clone()));
     wait(port, "closed", |answer| answer.is_none()).await;
+    server.abort();
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_query_for_all_databases_leaves_out_those_that_its_role_may_not_enter() {
+    if ran_as_postgres() {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    let primary = bring_up(&cluster, 1).await.pop().unwrap();
+    let admin = session(&primary, "postgres").await;
+    for statement in
+        ["SET synchronous_commit = local", "CREATE DATABASE wiki", "REVOKE CONNECT ON DATABASE wiki FROM PUBLIC"]
+    {
+        admin.execute(statement).await.unwrap();
+    }
+    let query = UserQuery { query: "SELECT 1 AS n".into(), target_databases: vec!["*".into()], ..UserQuery::default() };
+    let text = serde_json::to_string(&QuerySet::from([("each".to_owned(), Entry::Query(query))])).unwrap();
+    let monitoring = MonitoringConfig { queries: vec![QueriesText { source: "q".into(), text }] };
+    primary.config.send_replace(Arc::new(InstanceConfig { monitoring: Some(monitoring), ..cluster.config.clone() }));
+    let port = free_port();
+    let server = tokio::spawn(metrics::serve(Arc::clone(&primary.agent), port));
+    wait(port, "a series for app and postgres", |answer| {
+        answer.is_some_and(|text| text.matches("\neach_n{").count() == 2)
+    })
+    .await;
     server.abort();
     primary.terminate().await;
 }

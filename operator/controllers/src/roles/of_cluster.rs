@@ -57,14 +57,17 @@ pub(super) async fn reconcile(
         }
     };
     // Also without roles: the application's role is checked.
-    let request = RolesRequest { is_whole_spec: true, ..RolesRequest::default() };
+    let admitted = Some(cluster.spec.role_namespaces.clone().unwrap_or_default());
+    let request = RolesRequest { is_whole_spec: true, admitted, ..RolesRequest::default() };
     let verdict = match keep_roles(&context, cluster, Asker::Cluster(&uid), declared.clone(), request).await {
         Err(error) if roles.is_empty() && error.is_too_early() => return Ok(Action::requeue(LOOK_AGAIN)),
         verdict => verdict.inspect_err(|error| note(Verdict::Pending(error_chain(error)), Vec::new()))?,
     };
     let mut missing_secrets = Vec::new();
     if let Verdict::Done(problems) = &verdict {
-        for role in declared.iter().filter(|role| problems.iter().any(|problem| problem.role == role.wanted.name)) {
+        // A missing Secret makes the cluster unready, and no tenant may cause that by taking a name first.
+        let has_problem = |role: &&Declared| problems.iter().any(|it| it.role == role.wanted.name && !it.is_foreign);
+        for role in declared.iter().filter(has_problem) {
             missing_secrets.extend(find_missing_secrets(&context, cluster, role).await?);
         }
     }

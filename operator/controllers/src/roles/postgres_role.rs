@@ -125,9 +125,10 @@ fn explain_missing(context: &Context, role: &PostgresRole) -> String {
     }
 }
 
-/// Who has declared the role before: the cluster itself, or an older PostgresRole of the same namespace.
+/// Who has declared the role before: the cluster itself, or an older PostgresRole of the same namespace. Between the cluster and a
+/// tenant, the primary decides by whose the role is.
 fn find_rival(context: &Context, cluster: &PostgresCluster, role: &PostgresRole, name: &str) -> Option<String> {
-    if cluster.spec.roles.iter().flatten().any(|known| known.name == name) {
+    if role.tenant().is_none() && cluster.spec.roles.iter().flatten().any(|known| known.name == name) {
         return Some("spec.roles of the PostgresCluster".to_owned());
     }
     let age = |role: &PostgresRole| (role.metadata.creation_timestamp.as_ref().map(|time| time.0), role.name_any());

@@ -68,7 +68,7 @@ async fn make_database(
         return Err(Refusal::Rule(format!("the database \"{name}\" is PostgreSQL's own: name another one")));
     }
     let owner = observe_owner(session, name).await?;
-    refuse_foreign_database(session, sessions.request, role, (name, owner.as_deref())).await?;
+    refuse_foreign_database(session, sessions, role, (name, owner.as_deref())).await?;
     if database.access != Access::Owner {
         let owner = owner.ok_or_else(|| Refusal::Rule(format!("the database \"{name}\" does not exist yet")))?;
         return let_in(&sessions.open(name).await?, role, database, &owner, revoked).await;
@@ -76,7 +76,7 @@ async fn make_database(
     match owner {
         None => {
             session.execute(&render_database(&role.name, database)).await?;
-            close_databases(session, sessions.request).await?;
+            close_databases(session, sessions).await?;
         }
         Some(owner) if owner == role.name => {}
         Some(owner) => return Err(Refusal::Rule(explain_other_owner(name, &owner, &role.name))),

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fs, time::Duration};
 
-use pgherd_core::agent_api::MonitoringConfig;
+use pgherd_core::agent_api::{METRICS_ROLE, MonitoringConfig};
 use pgherd_protocol::queries::{Entry, QuerySet, UserQuery};
 use tokio::time::{Instant, timeout};
 
@@ -11,7 +11,10 @@ use super::{
     statement::Connection,
     text::{Exposition, Figure},
 };
-use crate::{base::layout::Layout, postgres::sql::Session};
+use crate::{
+    base::layout::Layout,
+    postgres::sql::{SUPERUSER, Session},
+};
 
 /// A query may take this long, in all of its databases together.
 const LONGEST: Duration = Duration::from_secs(5);
@@ -143,7 +146,7 @@ async fn run_everywhere(
 ) -> Result<(), String> {
     let databases = match query.target_databases.as_slice() {
         [] => vec![find_application_database(server.layout).await?],
-        [all] if all == "*" => list_databases(server.layout).await?,
+        [all] if all == "*" => list_databases(server.layout, METRICS_ROLE).await?,
         named => named.to_vec(),
     };
     if databases.len() > MAX_DATABASES {
@@ -171,16 +174,16 @@ pub(super) async fn find_application_database(layout: &Layout) -> Result<String,
     if !named.is_empty() {
         return Ok(named.to_owned());
     }
-    let databases = list_databases(layout).await?;
+    let databases = list_databases(layout, SUPERUSER).await?;
     Ok(databases.into_iter().find(|name| name != MAINTENANCE).unwrap_or_else(|| MAINTENANCE.to_owned()))
 }
 
-/// The oldest one first.
-async fn list_databases(layout: &Layout) -> Result<Vec<String>, String> {
+/// The databases that this role may enter, the oldest one first.
+async fn list_databases(layout: &Layout, role: &str) -> Result<Vec<String>, String> {
     let statement = "SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2 \
-        AND NOT datistemplate ORDER BY oid";
+        AND NOT datistemplate AND has_database_privilege($1::name, oid, 'CONNECT') ORDER BY oid";
     let session = Session::connect_own(layout, "postgres", LONGEST).await;
-    let rows = session.map_err(|error| error.to_string())?.query(statement, &[]).await;
+    let rows = session.map_err(|error| error.to_string())?.query(statement, &[&role]).await;
     Ok(rows.map_err(|error| error.to_string())?.iter().map(|row| row.get(0)).collect())
 }
 

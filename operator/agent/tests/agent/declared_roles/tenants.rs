@@ -26,6 +26,15 @@ fn declare(role: WantedRole) -> RolesRequest {
     RolesRequest { roles: vec![role], ..RolesRequest::default() }
 }
 
+/// The databases to which the role may connect.
+async fn list_reachable(admin: &Session, role: &str) -> String {
+    let query = format!(
+        "SELECT string_agg(datname::text, ' ' ORDER BY datname) FROM pg_database \
+         WHERE datallowconn AND has_database_privilege('{role}', oid, 'CONNECT')"
+    );
+    ask(admin, &query).await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_namespace_reaches_no_role_or_database_of_another_one() {
     if ran_as_postgres() {
@@ -79,13 +88,7 @@ async fn a_namespace_reaches_no_role_or_database_of_another_one() {
     let later = WantedRole { ordinary: false, ..tenant_role("later", &[("later", Access::Owner)], &[]) };
     assert_eq!(apply(agent, vec![auditor, later]).await, [], "the cluster's own spec may give access");
 
-    let reach = async |role: &str| {
-        let query = format!(
-            "SELECT string_agg(datname::text, ' ' ORDER BY datname) FROM pg_database \
-             WHERE datallowconn AND has_database_privilege('{role}', oid, 'CONNECT')"
-        );
-        ask(&admin, &query).await
-    };
+    let reach = async |role: &str| list_reachable(&admin, role).await;
     assert_eq!((reach("chat").await, reach("reader").await), ("chat postgres".into(), "postgres wiki".into()));
     for role in ["by_hand", "strict", "app"] {
         assert_eq!(reach(role).await, "app later postgres template1", "{role}");
@@ -98,5 +101,51 @@ async fn a_namespace_reaches_no_role_or_database_of_another_one() {
     assert!(apply_as(agent, None, drop("wiki")).await.contains(foreign));
     assert_eq!(apply_as(agent, Some("b"), drop("chat")).await, "");
     assert_eq!(reach("postgres").await, "app later postgres template1 wiki");
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_ordinary_comment_opens_no_boundary_even_for_a_role_of_0_8_0() {
+    if ran_as_postgres() {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    let primary = bring_up(&cluster, 1).await.pop().unwrap();
+    let of_0_8_0 = "CREATE ROLE wiki LOGIN; COMMENT ON ROLE wiki IS 'pgherd.dev/namespace=a'";
+    let (admin, longest_name) = (run(&primary, "postgres", of_0_8_0).await, "b".repeat(63));
+    let declare_as = async |tenant, name| {
+        apply_as(&primary.agent, Some(tenant), declare(tenant_role(name, &[(name, Access::Owner)], &[]))).await
+    };
+    assert_eq!(declare_as(&longest_name, "chat").await, "");
+    admin.execute("COMMENT ON ROLE chat IS 'Owner: team chat'; COMMENT ON ROLE wiki IS NULL").await.unwrap();
+    assert_eq!(apply(&primary.agent, Vec::new()).await, []);
+    assert_eq!(list_reachable(&admin, "chat").await, "chat postgres");
+    assert_eq!(list_reachable(&admin, "wiki").await, "postgres");
+    assert_eq!(declare_as(&longest_name, "chat").await + &declare_as("a", "wiki").await, "");
+    let refusal = declare_as(&longest_name[1..], "chat").await;
+    assert!(refusal.contains(r#"COMMENT ON ROLE "chat" IS"#), "{refusal}");
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_right_to_connect_follows_a_database_that_is_handed_over_and_back() {
+    if ran_as_postgres() {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    let primary = bring_up(&cluster, 1).await.pop().unwrap();
+    let admin = run(&primary, "postgres", "CREATE ROLE strict LOGIN NOINHERIT").await;
+    let wiki = || declare(tenant_role("wiki", &[("wiki", Access::Owner)], &[]));
+    assert_eq!(apply_as(&primary.agent, None, wiki()).await, "");
+    assert_eq!(apply_as(&primary.agent, Some("b"), declare(tenant_role("chat", &[], &[]))).await, "");
+    let (own, all) = (cluster.config.namespace.as_str(), "app postgres template1 wiki");
+    for (namespace, of_others, of_wiki) in [("a", "app postgres template1", "postgres wiki"), (own, all, all)] {
+        admin.execute(&format!("COMMENT ON ROLE wiki IS 'pgherd.dev/namespace={namespace}'")).await.unwrap();
+        assert_eq!(apply(&primary.agent, Vec::new()).await, []);
+        for (role, expected) in [("app", of_others), ("strict", of_others), ("wiki", of_wiki), ("chat", "postgres")] {
+            assert_eq!(list_reachable(&admin, role).await, expected, "{role}, while {namespace} has the wiki");
+        }
+    }
+    assert_eq!(apply_as(&primary.agent, None, wiki()).await, "");
     primary.terminate().await;
 }

@@ -39,6 +39,9 @@ pub struct RolesRequest {
     /// The namespace that asks, unless it is the cluster's. Such a request goes to [`tenants::PATH`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
+    /// `spec.roleNamespaces`. Only the request for `spec.roles` has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub admitted: Option<Vec<String>>,
     /// Roles and databases that are not created, because another namespace has declared them earlier.
     #[serde(skip_serializing_if = "tenants::Claims::is_empty")]
     pub claimed: tenants::Claims,
@@ -67,13 +70,16 @@ pub struct RoleProblem {
     /// How much of the role is affected.
     #[serde(default)]
     pub lacks: Lack,
+    /// The role belongs to another namespace.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_foreign: bool,
 }
 
 impl RoleProblem {
     /// A problem of the role with this name.
     #[must_use]
     pub fn new(role: &str, lacks: Lack, message: impl Into<String>) -> Self {
-        Self { role: role.to_owned(), message: message.into(), lacks }
+        Self { role: role.to_owned(), message: message.into(), lacks, is_foreign: false }
     }
 
     /// The role has all that pgherd can give it.
@@ -209,6 +215,7 @@ pub fn why_reserved(name: &str) -> Option<&'static str> {
         return Some("names that begin with pg_ are PostgreSQL's own");
     }
     match name {
+        _ if name.starts_with(tenants::GROUP_PREFIX) => Some("such names are reserved for the groups of tenants"),
         "" => Some("a role needs a name"),
         "public" | "none" => Some("PostgreSQL keeps this name"),
         REPLICATION_ROLE => Some("replicas use this role"),
