@@ -26,4 +26,8 @@ CREATE TABLE tenants AS SELECT 'real-value' AS email;
 ALTER TABLE tenants OWNER TO app;
 ALTER TABLE tenants ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
 CREATE POLICY own ON tenants USING (current_setting('app.tenant', true) = 'a');
+
+-- An undo has saved rows. No script can know the name of their schema.
+CREATE SCHEMA pgherd_saved_0_9a41d08;
+CREATE TABLE pgherd_saved_0_9a41d08.customers_16400 AS SELECT 'real-value' AS email;
 ANALYZE;

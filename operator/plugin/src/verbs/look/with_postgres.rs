@@ -8,6 +8,7 @@ mod leftovers;
 #[path = "../../../../tests/streams/postgres.rs"]
 mod postgres;
 mod random;
+mod saved_rows;
 mod scene;
 mod site;
 mod take_backs;

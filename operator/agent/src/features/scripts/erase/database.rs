@@ -15,6 +15,7 @@ const FILLED_VIEWS: &str =
 const ANALYZE: &str = "SELECT 'ANALYZE ' || CASE WHEN EXISTS (SELECT FROM pg_inherits JOIN pg_foreign_table ON ftrelid = inhrelid) \
     THEN string_agg(oid::regclass::text, ', ') ELSE '' END \
     FROM pg_class WHERE relkind IN ('r', 'm') AND NOT relhassubclass AND relpersistence <> 't'";
+const SAVED_SCHEMAS: &str = "SELECT quote_ident(nspname) FROM pg_namespace WHERE starts_with(nspname, 'pgherd_saved_')";
 const FOLDER: &str = "SELECT 'base/' || oid FROM pg_database WHERE datname = current_database()";
 const FILES: &str = "SELECT path FROM pg_class, pg_relation_filepath(oid) path WHERE path IS NOT NULL";
 
@@ -42,6 +43,16 @@ impl Database {
     /// The first column of a query.
     pub(super) async fn list(&self, query: &str) -> Result<Vec<String>, SqlError> {
         Ok(self.admin.query(query, &[]).await?.iter().map(|row| row.get(0)).collect())
+    }
+
+    /// Drops the rows that undos have saved. A script can't mask them, because each undo has a schema with another name.
+    pub(super) async fn drop_saved_rows(&self) -> Result<(), SqlError> {
+        for schema in self.list(SAVED_SCHEMAS).await? {
+            // With this setting, an event trigger that forbids drops does not fire.
+            let statement = format!("SET LOCAL session_replication_role = replica; DROP SCHEMA {schema} CASCADE");
+            self.admin.execute_within(&statement, Duration::MAX).await?;
+        }
+        Ok(())
     }
 
     /// Fills the materialized views from the masked tables. Returns those that stay empty.

@@ -120,6 +120,7 @@ async fn clear_derived_values(
             database => database?,
         };
         if masked.contains(&name) {
+            database.drop_saved_rows().await?;
             let what = format!(
                 "materialized views of the database {name} that are empty, because their refresh failed after masking"
             );

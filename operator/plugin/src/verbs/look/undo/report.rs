@@ -115,7 +115,7 @@ fn describe_way_back(undo: &Undo, outcome: &Outcome, command: &str) -> Vec<Strin
     };
     let mut lines = vec![format!(
         "The schema {schema} has the rows that were overwritten, removed or not repaired, and a record of this undo. \
-         Drop it when you are done, because only a superuser can dump it."
+         Drop it as a superuser when you are done."
     )];
     lines.extend(outcome.has_merged.then(|| {
         "Look there among the rows \"before the merge\" for values that somebody wrote on purpose after the accident.".to_owned()

@@ -31,6 +31,7 @@ const FOR_COPIES: &str = concat!(include_str!("sql/common.sql"), include_str!("s
 pub(super) const FOR_CLUSTER: &str = concat!(
     include_str!("sql/common.sql"),
     include_str!("sql/save.sql"),
+    include_str!("sql/share.sql"),
     include_str!("sql/journal.sql"),
     include_str!("sql/separate.sql"),
     include_str!("sql/compare.sql"),

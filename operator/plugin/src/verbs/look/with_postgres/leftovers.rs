@@ -35,9 +35,9 @@ async fn a_merge_reverts_the_columns_of_rows_that_are_in_use() {
     assert_eq!(site.live.run(facts).await, "599|50|20001");
     assert_eq!(count_saved(&site, &outcome, "users").await, "before the merge|51\nbefore the undo|548\nnot repaired|1");
     // The default privileges of the shop would give it to others.
-    let readers = "SELECT DISTINCT relrowsecurity, has_table_privilege('reader', oid, 'SELECT'), has_schema_privilege('clerk', relnamespace, 'USAGE')
-        FROM pg_class WHERE relkind = 'r' AND relnamespace::regnamespace::text LIKE 'pgherd_saved%'";
-    assert_eq!(site.live.run(readers).await, "t|f|f");
+    let readers = "SELECT DISTINCT has_table_privilege('reader', oid, 'SELECT'), has_schema_privilege('clerk', relnamespace, 'CREATE')
+        FROM pg_class WHERE relkind = 'r' AND relnamespace::regnamespace::text LIKE 'pgherd_saved%' AND relname <> 'pgherd_undos'";
+    assert_eq!(site.live.run(readers).await, "f|f");
 
     site.live.run("UPDATE users SET score = 200 WHERE id = 200").await;
     expect_left(&scene.merge().await.unwrap().1, &[]);
@@ -174,4 +174,32 @@ async fn a_key_without_overlaps_is_a_key() {
     let scene = site.stage("DELETE FROM rates").await;
     site.live.run("INSERT INTO rates VALUES ('[1,2)', '[2026-01-10,2026-01-20)', 3)").await;
     expect_refusal(&site, &scene, "rates_pkey allows only once").await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_partition_that_comes_back_detached_is_only_partly_undone() {
+    let site = Site::new().await;
+    drop(site.stage("ALTER TABLE events DETACH PARTITION events_2026; DROP TABLE events_2026").await);
+    let list = site.list(1, None).await;
+    let table = list.iter().find(|loss| loss.table.as_deref() == Some("events_2026")).unwrap();
+    expect_left(&site.open_scene(table.id, 1).await.undo().await.unwrap().1, &["part of the burst"]);
+
+    drop(site.stage("DROP TABLE visits; DROP TABLE memberships").await);
+    let list = site.list(1, None).await;
+    let table = list.iter().find(|loss| loss.table.as_deref() == Some("memberships")).unwrap();
+    expect_left(&site.open_scene(table.id, 1).await.undo().await.unwrap().1, &[]);
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_undo_of_a_migration_says_how_to_tell_the_tool_that_has_applied_it() {
+    let site = Site::with("CREATE TABLE django_migrations (name text); CREATE TABLE polls AS SELECT 1 AS id").await;
+    for (accident, has_advice) in [
+        ("DELETE FROM polls", false),
+        ("BEGIN; DROP TABLE polls; INSERT INTO django_migrations VALUES ('0002'); COMMIT", true),
+    ] {
+        let notes = site.stage(accident).await.undo().await.unwrap().0.notes.concat();
+        assert_eq!(notes.contains("migrate --fake"), has_advice, "{accident}: {notes}");
+    }
 }

@@ -61,6 +61,7 @@ BEGIN
   EXECUTE format('INSERT INTO %s VALUES ($1, $2)', pgherd_rescue.open_kept(undo #> '{sources, 0}', 'pgherd_undos', 'number int PRIMARY KEY, undo jsonb'))
   USING (undo -> 'number')::int,
     undo || jsonb_build_object('sources', ARRAY(SELECT pgherd_rescue.describe_source(jsonb_array_elements(undo -> 'sources'))));
+  CALL pgherd_rescue.share_saved(undo);
 END $$;
 
 -- A row that a take-back has given the accident's values again counts as written by the accident.

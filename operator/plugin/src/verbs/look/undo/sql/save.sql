@@ -1,19 +1,30 @@
--- Keeps the rows that an undo removes, overwrites or can't put back. Their table is in the schema `savedIn`, and only superusers can
--- read it. A column whose type is not PostgreSQL's own has text there, so that no code of a user runs.
+-- Keeps the rows that an undo removes, overwrites or can't put back. Their table is in the schema `savedIn`, and has the readers of
+-- the original table. A column whose type is not PostgreSQL's own has text there, so that no code of a user runs.
 
 CREATE FUNCTION pgherd_rescue.name_saved(source jsonb) RETURNS text
 -- The OID keeps tables of different schemas apart. The name must fit into 63 bytes, whatever its letters are.
 RETURN concat(left(regexp_replace(source ->> 'origin', '^.*\.|[^A-Za-z0-9_]', '', 'g'), 50), '_', source ->> 'oid');
 
--- The table with this name that an earlier undo has created, if there is one. Anybody else's could run that user's code as the superuser.
+-- The table with this name that an earlier undo has created, if there is one. If `share` has given it to a user, that user could have
+-- added code which would run as the superuser. The lock prevents that from now on.
 CREATE FUNCTION pgherd_rescue.find_kept(source jsonb, name text) RETURNS regclass LANGUAGE plpgsql AS $$
+DECLARE
+  kept regclass := to_regclass(format('%I.%I', source ->> 'savedIn', name));
 BEGIN
   IF EXISTS (SELECT FROM pg_namespace JOIN pg_roles r ON r.oid = nspowner WHERE nspname = source ->> 'savedIn' AND NOT rolsuper) THEN
     RAISE 'the schema % belongs to a role that is no superuser. Rename it', source ->> 'savedIn';
   END IF;
-  RETURN (
-    SELECT c.oid FROM pg_class c JOIN pg_roles r ON r.oid = relowner WHERE c.oid = to_regclass(format('%I.%I', source ->> 'savedIn', name)) AND rolsuper
-  );
+  IF EXISTS (SELECT FROM pg_class c JOIN pg_roles r ON r.oid = relowner WHERE c.oid = kept AND NOT rolsuper) THEN
+    EXECUTE format('LOCK %I.%I IN SHARE UPDATE EXCLUSIVE MODE', source ->> 'savedIn', name);
+    IF NOT EXISTS (
+      SELECT FROM pg_class WHERE oid = kept AND relkind = 'r' AND relchecks = 0 AND NOT has_schema_privilege(relowner, relnamespace, 'CREATE')
+        AND NOT (relhasindex OR relhasrules OR relhastriggers OR relhassubclass OR relispartition)
+        AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = kept AND (atthasdef OR atttypid >= 16384))
+    ) THEN
+      RAISE 'the table % was altered since the undo. Revert that and vacuum the table, or drop its schema', kept;
+    END IF;
+  END IF;
+  RETURN kept;
 END $$;
 
 CREATE FUNCTION pgherd_rescue.find_saved(source jsonb) RETURNS regclass RETURN pgherd_rescue.find_kept(source, pgherd_rescue.name_saved(source));
@@ -29,7 +40,7 @@ BEGIN
       EXECUTE format('CREATE SCHEMA %s', schema);
       CALL pgherd_rescue.reset_privileges('SCHEMA', schema);
     END IF;
-    -- Row security without a policy also keeps out the members of pg_read_all_data.
+    -- Until `share` opens it, row security without a policy also keeps out the members of pg_read_all_data.
     EXECUTE format('CREATE TABLE %1$s (%2$s); ALTER TABLE %1$s ENABLE ROW LEVEL SECURITY', kept, columns);
     CALL pgherd_rescue.reset_privileges('TABLE', kept);
   END IF;
