@@ -123,6 +123,7 @@ pub(super) struct Relation {
     /// The estimate of the last `ANALYZE` or `VACUUM`. None if that found no rows, because the table may have been filled since.
     pub(super) rows: Option<u64>,
     pub(super) kind: RelationKind,
+    pub(super) is_partition: bool,
 }
 
 impl Relation {
@@ -132,7 +133,7 @@ impl Relation {
         let mut later = Cursor::at(columns, layout.relation_persistence_at);
         let (persistence, kind) = (later.u8()?, later.u8()?);
         later.take(10)?;
-        let (replica_identity, _, rewritten_table) = (later.u8()?, later.u8()?, later.u32()?);
+        let (replica_identity, is_partition, rewritten_table) = (later.u8()?, later.u8()? != 0, later.u32()?);
         if !b"put".contains(&persistence) || !kind.is_ascii_alphabetic() || !b"dnfi".contains(&replica_identity) {
             return None;
         }
@@ -146,6 +147,15 @@ impl Relation {
         };
         let estimate = f32::from_bits(number(100)?);
         let rows = (estimate >= 1.0).then_some(estimate as u64);
-        Some(Self { oid, name, schema: number(68)?, file: number(88)?, tablespace: number(92)?, rows, kind })
+        Some(Self {
+            oid,
+            name,
+            schema: number(68)?,
+            file: number(88)?,
+            tablespace: number(92)?,
+            rows,
+            kind,
+            is_partition,
+        })
     }
 }

@@ -186,7 +186,10 @@ impl Work {
         if !has_dropped_table && relations.any(|relation| relation.kind == RelationKind::Temporary) {
             return None;
         }
-        let destroys = has_dropped_table || drops_column || !creates;
+        // A partition with a foreign key gets triggers of its own when it is detached, so that transaction creates objects too.
+        let mut updates = self.list_changes().filter_map(|change| change.before.as_ref().zip(change.after.as_ref()));
+        let detaches = updates.any(|(before, after)| before.is_partition && !after.is_partition);
+        let destroys = has_dropped_table || drops_column || detaches || !creates;
         Some(SchemaChange { database: found?, before_drop: last_drop.filter(|_| destroys) })
     }
 

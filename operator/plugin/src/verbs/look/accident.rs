@@ -29,6 +29,8 @@ pub(super) struct Accident {
     pub newest: Loss,
     /// Sentences about changes that may belong to the accident, but that its id does not cover.
     pub warnings: Vec<String>,
+    /// The burst to which it belongs, if that has dropped parts of tables before it. The undo can't bring those back.
+    damaging_burst: Option<EntryId>,
     // Only `survey` finds the rest.
     /// Those that are not included.
     pub neighbours: Vec<Group>,
@@ -47,7 +49,9 @@ impl Accident {
         let first = losses.first()?;
         let start = if first.is_named_by(id.first) { id.first } else { first.id.first };
         let (warnings, neighbours, evidence) = Default::default();
-        let mut accident = Self { id, start, losses, newest, warnings, neighbours, evidence, hides_traffic: false };
+        let damaging_burst = find_damaging_burst(list, first);
+        let mut accident =
+            Self { id, start, losses, newest, warnings, damaging_burst, neighbours, evidence, hides_traffic: false };
         accident.warnings.extend(accident.warn_of_earlier_change(list, min_rows));
         Some(accident)
     }
@@ -78,6 +82,9 @@ impl Accident {
     pub(super) fn list_doubts(&self) -> Vec<String> {
         let similar = self.neighbours.iter().filter(|group| group.is_similar);
         let mut doubts: Vec<String> = similar.map(Group::describe_as_left_out).collect();
+        doubts.extend(self.damaging_burst.map(|burst| {
+            format!("An earlier part of the burst {burst} has dropped or detached something, and is not undone.")
+        }));
         if self.hides_traffic {
             doubts.push(
                 "Others deleted rows in just the same way before or after the loop. The undo may have taken in some of those \
@@ -167,6 +174,16 @@ impl Accident {
             self.losses.last()?.id
         ))
     }
+}
+
+/// An earlier transaction that has dropped a table is an entry of its own, and the user can see that it is left out.
+fn find_damaging_burst(list: &[Loss], first: &Loss) -> Option<EntryId> {
+    let burst = first.burst_id?;
+    let earlier = list.iter().filter(|loss| loss.burst_id == Some(burst) && loss.position() < first.position());
+    let list_positions = |kind: Kind| -> BTreeSet<Position> {
+        earlier.clone().filter(|loss| loss.kind == kind && !loss.has_had_undo()).map(Loss::position).collect()
+    };
+    (!list_positions(Kind::ObjectDropped).is_subset(&list_positions(Kind::Dropped))).then_some(burst)
 }
 
 /// The transactions of the entries that the list shows from `first` to `last`. If that is the id of a run, it means only the run.

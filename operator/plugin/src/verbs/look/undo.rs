@@ -7,6 +7,7 @@
 
 mod database;
 mod drops;
+mod migrations;
 pub(super) mod plan;
 mod record;
 pub(super) mod repair;

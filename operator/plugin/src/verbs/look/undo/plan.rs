@@ -7,6 +7,7 @@ use serde_json::json;
 use super::{
     database::NewDatabase,
     drops::{self, Drops, Restorable},
+    migrations,
     record::{Record, RecordedUndo},
     repair::{Repair, Setting},
     rows::Repairs,
@@ -142,7 +143,13 @@ impl Undo {
             repairs: Repairs::new(tables, restoration.list_tables()),
             restoration,
             objects: drops.objects,
-            notes: accident.warnings.iter().cloned().chain(drops.note).collect(),
+            notes: accident
+                .warnings
+                .iter()
+                .cloned()
+                .chain(drops.note)
+                .chain(migrations::advise(setting.present, accident))
+                .collect(),
             left: [accident.list_doubts(), drops.left, unlogged].concat(),
         })
     }
