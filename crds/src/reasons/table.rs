@@ -319,6 +319,8 @@ reasons! {
         "wait for it, or make a backup now: `kubectl pgherd backup CLUSTER`", "backup.md";
     ArchivingPending => Passing, "archiving begins when the instances have restarted with the object store's Secrets, or when a copy is proven to be masked",
         "wait: `kubectl pgherd status CLUSTER -w`";
+    EncryptionNeedsRestart => NeedsYou, "WAL is not encrypted as the spec says until the instances restart, and that restart is waiting",
+        "restart them now: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
     ArchivingNeedsRestart => NeedsYou, "WAL is not archived until the instances restart, and that restart is waiting",
         "restart them now: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
     NoSchedule => Notice, "the cluster has an object store, but no BackupSchedule",

@@ -9,8 +9,9 @@ use pgherd_e2e::{
     store,
     wait::{Polled, until},
 };
+use serde_json::json;
 
-use super::backup_restore::check_recovered;
+use super::{backup_restore::check_recovered, plugin::call::Plugin};
 use crate::{
     checks::{DIGEST, archive_segment, claim, fill, source_of, take_backup, wait_follows},
     in_namespace, manifests, secrecy,
@@ -56,6 +57,48 @@ async fn an_encrypted_cluster_backs_up_grows_and_is_recovered_and_a_wrong_identi
         check_wrong_identity(&wrong, &with("other-age"), &recipient, &stranger).await?;
         // The pod mounts the wrong Secret, and is replaced without anybody's help.
         check_recovered(&wrong, &with("shop-age"), &expected).await
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn wal_stays_readable_while_the_restart_for_its_encryption_waits_for_a_window() -> Result<()> {
+    in_namespace("e2e-encryption-window", async |client, namespace| {
+        let (recipient, _) = make_pair(namespace, "shop-age").await?;
+        apply(namespace, &manifests::cluster("c", 1, &manifests::backup_to_store())).await?;
+        let (cluster, edit) = (Cluster::new(client, namespace, "c"), Plugin::with_role(namespace, "edit").await?);
+        cluster.wait_ready(1).await?;
+        psql(namespace, "c-0", "app", "CREATE TABLE orders AS SELECT 1").await?;
+        take_backup(client, namespace, "plain", "c").await?;
+        let in_twelve_hours = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(12);
+        let window = json!({"schedule": in_twelve_hours.strftime("0 %-H * * *").to_string(), "duration": "1h"});
+        let encryption = json!({"recipients": [recipient], "identitySecretRef": {"name": "shop-age"}});
+        // The parameter shows when the agent has read the new configuration.
+        let spec = json!({"backup": {"encryption": encryption}, "updates": {"windows": [window]},
+            "postgresql": {"parameters": {"work_mem": "7MB"}}});
+        cluster.patch(json!({"spec": spec})).await?;
+        until("the new configuration", TIMEOUT, async || {
+            let value = psql(namespace, "c-0", "app", "SHOW work_mem").await?;
+            Ok(if value == "7MB" { Polled::Done(()) } else { Polled::NotYet(value) })
+        })
+        .await?;
+        psql(namespace, "c-0", "app", "DROP TABLE orders").await?;
+        edit.expect("look c --dropped", 0, "public.orders was dropped").await?;
+        edit.expect("explain c", 3, "EncryptionNeedsRestart").await?;
+        apply(namespace, &manifests::backup("local", "c").replace("spec: {", "spec: {method: Local, ")).await?;
+        pgherd_e2e::cluster::wait_backup(client, namespace, "local", |_| {}).await?;
+
+        kubectl(namespace, &["annotate", "pgc/c", "pgherd.dev/restart=now"]).await?;
+        until("an encrypted segment", TIMEOUT, async || {
+            psql(namespace, "c-0", "app", "SELECT pg_create_restore_point('test'), pg_switch_wal()").await?;
+            let keys = store::keys(&format!("{namespace}/")).await?;
+            let is_there = keys.iter().any(|key| key.contains("/wal/") && key.ends_with(".age"));
+            Ok(if is_there { Polled::Done(()) } else { Polled::NotYet(format!("{keys:?}")) })
+        })
+        .await?;
+        cluster.wait_ready(1).await?;
+        edit.expect("look c --dropped", 0, "public.orders was dropped").await
     })
     .await
 }

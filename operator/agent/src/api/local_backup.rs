@@ -76,7 +76,13 @@ fn build_order(agent: &Agent, request: LocalBackupRequest) -> Result<Vec<u8>, Lo
     if layout.building_marker().exists() || !serves || agent.server.role().is_none() {
         return Err(LocalBackupError::Refused("the instance is not up as a primary or a replica"));
     }
-    let own = own_location(agent).ok_or(LocalBackupError::Refused("the instance has no object store"))?;
+    let mut own = own_location(agent).ok_or(LocalBackupError::Refused("the instance has no object store"))?;
+    // While the encryption of WAL waits for a restart, backups are encrypted already.
+    if let (Some(waiting), Some(asked)) = (&mut own.store.encryption, &request.location.store.encryption)
+        && waiting.recipients.is_empty()
+    {
+        waiting.recipients.clone_from(&asked.recipients);
+    }
     validate_place(&own, &request.location).map_err(LocalBackupError::Refused)?;
     let order = LocalBackupOrder {
         request: LocalBackupRequest { location: own, ..request },

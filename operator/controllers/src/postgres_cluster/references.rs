@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use pgherd_crds::{
     PostgresCluster,
@@ -10,7 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{build::config_map::INSTANCE_JSON, observe::holds_data, validate::References};
-use crate::context::Context;
+use crate::{context::Context, pod::files::OWN_STORE};
 
 /// Looks everything up.
 #[must_use]
@@ -34,5 +34,15 @@ pub fn observe_references(context: &Context, cluster: &PostgresCluster) -> Refer
     kept_claims.sort();
     let notes =
         claims.iter().filter_map(|claim| Some((claim.name_any(), claim.annotations().get(keys::HANDOVER)?.clone())));
-    References { backup, backup_cluster, live_config, kept_claims, handover_notes: notes.collect() }
+    let pods = context.stores.pods.of_cluster(namespace, name);
+    let instances = pods
+        .iter()
+        .filter(|pod| pod.metadata.deletion_timestamp.is_none() && names::ordinal(name, &pod.name_any()).is_some());
+    let mounted_identities = instances.map(|pod| find_identity(pod)).collect();
+    References { backup, backup_cluster, live_config, mounted_identities, kept_claims, handover_notes: notes.collect() }
+}
+
+fn find_identity(pod: &Pod) -> Option<String> {
+    let volume = pod.spec.as_ref()?.volumes.as_ref()?.iter().find(|volume| volume.name == OWN_STORE.identity.0)?;
+    volume.secret.as_ref()?.secret_name.clone()
 }

@@ -117,6 +117,7 @@ pub fn validate_cluster(
         failover_delay_ms,
         failover_max_lag,
         timings: validate_timings(spec, failover_delay_ms, &mut problems),
+        held_recipients: store.as_ref().and_then(|store| store::hold_recipients(store, references)),
         store,
         parallelism: spec.backup.as_ref().and_then(|backup| backup.parallelism),
         recovery_store,

@@ -2,7 +2,10 @@
 //! the pod, therefore nothing of it is in the pod template.
 
 use k8s_openapi::api::core::v1::ConfigMap;
-use pgherd_core::agent_api::{Bootstrap, InstanceConfig, MonitoringConfig, ReplicaSourcePolicy};
+use pgherd_core::{
+    agent_api::{Bootstrap, InstanceConfig, MonitoringConfig, ReplicaSourcePolicy},
+    backup::record::StoreConfig,
+};
 use pgherd_crds::{
     names,
     v1alpha1::postgres_cluster::{MemoryGuard, ReplicaSource},
@@ -52,7 +55,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         origin: None,
         dismissal: cluster.requests.dismissal.clone(),
         standby: cluster.standby.clone(),
-        store: cluster.store.as_ref().map(|store| store.config.clone()),
+        store: build_store(cluster),
         parallelism: cluster.parallelism,
         replica_source: match cluster.replica_source {
             ReplicaSource::Auto => ReplicaSourcePolicy::Auto,
@@ -67,6 +70,14 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
     let begins_empty = cluster.bootstrap == Bootstrap::Initdb && cluster.resume.is_none();
     let uid = if begins_empty { String::new() } else { cluster.uid.clone() };
     InstanceConfig { revision, uid, origin: cluster.status.origin.clone(), ..config }
+}
+
+fn build_store(cluster: &ValidatedCluster) -> Option<StoreConfig> {
+    let mut store = cluster.store.as_ref()?.config.clone();
+    if let (Some(encryption), Some(held)) = (&mut store.encryption, &cluster.held_recipients) {
+        encryption.recipients.clone_from(held);
+    }
+    Some(store)
 }
 
 /// The ConfigMap.

@@ -55,7 +55,9 @@ pub(super) fn build_attention(conditions: &[Condition]) -> Option<String> {
         }
         (SCRIPTS_CURRENT, "False") => is.reason == Reason::CopyNotMasked,
         (type_, "False") => BESIDE_READY.contains(&type_),
-        _ => [Reason::EarlierDatabase, Reason::OldValuesRemain].iter().any(|it| is.reason == *it),
+        _ => [Reason::EarlierDatabase, Reason::OldValuesRemain, Reason::EncryptionNeedsRestart]
+            .iter()
+            .any(|it| is.reason == *it),
     };
     let mut reasons: Vec<&str> = Vec::new();
     for reason in conditions.iter().filter(is_shown).map(|condition| condition.reason.as_str()) {

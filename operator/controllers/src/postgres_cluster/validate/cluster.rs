@@ -60,6 +60,8 @@ pub struct ValidatedCluster {
     pub timings: Timings,
     /// Where backups and WAL go.
     pub store: Option<ValidatedStore>,
+    /// The recipients for which the instances go on encrypting, until all of them have the identity for those of the spec.
+    pub held_recipients: Option<Vec<String>>,
     /// `spec.backup.parallelism`.
     pub parallelism: Option<u32>,
     /// Where the first data directory is restored from; none once the cluster was bootstrapped.

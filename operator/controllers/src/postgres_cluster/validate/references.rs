@@ -14,6 +14,8 @@ pub struct References {
     pub backup_cluster: Option<Arc<PostgresCluster>>,
     /// The configuration that the instances have now.
     pub live_config: Option<InstanceConfig>,
+    /// For each instance's pod: the Secret from which it has its identity for encryption, if it has one.
+    pub mounted_identities: Vec<Option<String>>,
     /// Volume claims of the cluster's name that are older than the cluster: they may hold a database.
     pub kept_claims: Vec<String>,
     /// The annotation `pgherd.dev/handover` of each claim that has it, by the claim's name.

@@ -18,7 +18,9 @@ use pgherd_crds::{
     },
 };
 
-use super::{InvalidSpec, Problems, ValidatedStore, cloud::check_cloud, quantities::check_resources, rules};
+use super::{
+    InvalidSpec, Problems, References, ValidatedStore, cloud::check_cloud, quantities::check_resources, rules,
+};
 
 /// Where `spec.backup` is wrong.
 const FIELD: &str = "spec.backup";
@@ -89,6 +91,16 @@ pub(super) fn validate_own_store(backup: &BackupConfig, namespace: &str, problem
         problems.add(format!("{FIELD}.parallelism"), message);
     }
     store
+}
+
+/// A pod gets another Secret only with a restart, and an instance must not write WAL that it can't read. So new recipients wait for that
+/// restart. A store that is new gets no plain WAL for this.
+pub(super) fn hold_recipients(store: &ValidatedStore, references: &References) -> Option<Vec<String>> {
+    let wanted = &store.config.encryption.as_ref()?.recipients;
+    let live = references.live_config.as_ref()?.store.as_ref().filter(|live| live.is_same_place(&store.config))?;
+    let present = live.encryption.as_ref().map(|encryption| encryption.recipients.clone()).unwrap_or_default();
+    let lacks_identity = references.mounted_identities.iter().any(|mounted| *mounted != store.identity_secret);
+    (lacks_identity && present != *wanted).then_some(present)
 }
 
 /// Has pods open what is encrypted there.

@@ -411,3 +411,21 @@ fn a_spec_of_which_a_part_cannot_be_read_is_refused_and_the_cluster_watched_over
     assert_eq!(unread("status.term"), None);
     assert!(refuse_unread(running(), Vec::new()).is_ok());
 }
+
+#[test]
+fn new_recipients_reach_the_instances_only_with_their_identity_unless_the_store_is_new() {
+    let count_recipients = |live_bucket: Option<&str>, mounted: [Option<&str>; 2]| {
+        let mut live = build_instance_config(&validated(FULL), 3);
+        let store = live.store.as_mut().unwrap();
+        store.encryption = None;
+        store.bucket = live_bucket.unwrap_or(&store.bucket).to_owned();
+        let mounted_identities = mounted.map(|secret| secret.map(String::from)).into();
+        let references = References { live_config: Some(live), mounted_identities, ..References::default() };
+        let cluster = validate_cluster(&cluster(FULL), &references, &images()).unwrap();
+        build_instance_config(&cluster, 3).store.unwrap().encryption.unwrap().recipients.len()
+    };
+    assert_eq!(count_recipients(None, [Some("shop-age"), None]), 0);
+    assert_eq!(count_recipients(None, [Some("shop-age"), Some("earlier-age")]), 0);
+    assert_eq!(count_recipients(None, [Some("shop-age"); 2]), 1);
+    assert_eq!(count_recipients(Some("earlier"), [None; 2]), 1);
+}

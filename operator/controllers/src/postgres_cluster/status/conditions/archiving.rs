@@ -84,7 +84,16 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
     if !worked {
         return Draft::new(ARCHIVING, "Unknown", Reason::NothingArchivedYet, "no WAL segment was complete yet");
     }
-    describe_working(archive, &keepers)
+    describe_held_encryption(input).unwrap_or_else(|| describe_working(archive, &keepers))
+}
+
+/// Nobody has to act while the instances are restarting anyway.
+fn describe_held_encryption(input: &StatusInput<'_>) -> Option<Draft> {
+    let how = if input.cluster.held_recipients.as_ref()?.is_empty() { "unencrypted" } else { "with the earlier keys" };
+    let message = format!(
+        "WAL reaches the object store {how}, until a restart gives the instances the Secret of spec.backup.encryption"
+    );
+    (!is_archiving_pending(input)).then(|| Draft::new(ARCHIVING, "True", Reason::EncryptionNeedsRestart, message))
 }
 
 /// `keepers` are the instances that still have WAL from their time as the primary.
