@@ -26,8 +26,17 @@ pub(crate) async fn run(session: &Session, name: &str, pod: Option<&str>, argume
     session.api.require("create", EXEC, pod).await?;
     let input = if terminal::can_ask() && terminal::width().is_some() { "-it" } else { "-i" };
     let mut kubectl = Instance { session, pod }.build_command(&[input]);
-    kubectl.args(["psql", "-U", "postgres", "-d", &name_database(find_database(&cluster))]).args(arguments);
+    kubectl.args(["psql", "-U", "postgres", "-d", &name_database(find_database(&cluster))]);
+    kubectl.args(limit_memory(&cluster)).args(arguments);
     hand_over(kubectl).map_err(failed_to_run)
+}
+
+/// psql shares the database's memory limit, so it should not hold a whole result. Before version 17, it would use a cursor for that,
+/// with which `SELECT INTO` fails and no query runs in parallel.
+fn limit_memory(cluster: &Value) -> Option<&'static str> {
+    let major: u32 =
+        cluster.text("status.version").split(|letter: char| !letter.is_ascii_digit()).next()?.parse().ok()?;
+    (major >= 17).then_some("--set=FETCH_COUNT=1000")
 }
 
 /// From here on signals are for kubectl and psql.
@@ -60,5 +69,11 @@ mod tests {
         assert_eq!(name_database(find_database(&Value::Null)), "dbname='app'");
         let roles = json!([{"databases": [{"name": "a", "access": "ReadOnly"}]}, {"databases": [{"name": "it's=b"}]}]);
         assert_eq!(name_database(find_database(&json!({"spec": {"roles": roles}}))), r"dbname='it\'s=b'");
+    }
+
+    #[test]
+    fn psql_fetches_a_result_in_parts_where_that_needs_no_cursor() {
+        let has_limit = |version| limit_memory(&json!({"status": {"version": version}})).is_some();
+        assert_eq!(["", "16.9", "17.6", "19beta1"].map(has_limit), [false, false, true, true]);
     }
 }
