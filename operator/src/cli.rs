@@ -50,7 +50,7 @@ pub enum Command {
     /// Says which backups and WAL are beyond the retention; with --apply, or in a Job by its --config, it deletes them.
     Prune(PruneArgs),
     /// Tries everything that pgherd needs of an object store, below the prefix, removes what it wrote, and says what works.
-    CheckStore(LocationArgs),
+    CheckStore(standalone::CheckStoreArgs),
     /// Copies backups and WAL into a second store, in a Job by its --config.
     #[command(hide = true)]
     Mirror {

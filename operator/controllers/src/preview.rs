@@ -3,6 +3,7 @@
 //!
 //! Plugins and operators of different releases work together, so the names in [`Question`] and [`Preview`] never change.
 
+mod dependants;
 mod jobs;
 #[cfg(test)]
 mod tests;
@@ -15,7 +16,7 @@ use k8s_openapi::api::{
 };
 use kube::ResourceExt;
 use pgherd_crds::{
-    Backup, BackupSchedule, PostgresCluster,
+    Backup, BackupSchedule, PostgresCluster, PostgresRole,
     names::{self, ROLE_PRIMARY, ROLE_REPLICA, keys},
 };
 use serde::{Deserialize, Serialize};
@@ -47,6 +48,10 @@ pub struct Question {
     cluster: PostgresCluster,
     #[serde(default)]
     schedules: Vec<BackupSchedule>,
+    #[serde(default)]
+    backups: Vec<Backup>,
+    #[serde(default)]
+    roles: Vec<PostgresRole>,
     /// The Backup of `bootstrap.recovery.from.backupRef`.
     backup: Option<Backup>,
     /// The cluster that this Backup was taken of.
@@ -63,8 +68,10 @@ pub struct Question {
 #[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Preview {
-    /// Why the operator would not work on this cluster.
+    /// Why the operator would not work on this cluster, or on an object that names it.
     problems: Vec<String>,
+    /// The schedules, Backups and roles were judged too. The answer of 0.8.0 lacks this.
+    has_judged_dependants: bool,
     /// What the operator creates, and the pods and claims that Kubernetes creates from that.
     objects: Vec<Value>,
     /// The merge patches of a failover, each with `apiVersion`, `kind`, `name`, `purpose` and `patch`.
@@ -82,7 +89,7 @@ pub fn run(args: OperatorArgs) -> Result<ExitCode, Box<dyn Error>> {
 }
 
 fn build_preview(question: &Question, settings: &Settings) -> Preview {
-    let mut preview = Preview::default();
+    let mut preview = Preview { has_judged_dependants: true, ..Preview::default() };
     let namespace = question.cluster.namespace().unwrap_or_default();
     if !settings.namespaces.is_empty() && !settings.namespaces.contains(&namespace) {
         let problem = format!(
@@ -106,6 +113,7 @@ fn build_preview(question: &Question, settings: &Settings) -> Preview {
         }
         Err(invalid) => preview.problems.extend(invalid.problems.iter().map(ToString::to_string)),
     }
+    preview.problems.extend(dependants::list_problems(question));
     // A few builders leave the namespace to the request.
     preview.objects.iter_mut().for_each(|object| object["metadata"]["namespace"] = json!(namespace));
     preview

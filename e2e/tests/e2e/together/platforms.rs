@@ -1,5 +1,6 @@
 //! A Kubernetes with rules: `kubectl pgherd check` names them beforehand, and clients reach the right instances while pods can't be changed.
 
+mod manifests_checked;
 mod memory;
 mod routing;
 mod volumes;
@@ -26,7 +27,9 @@ async fn check(namespace: &str, arguments: &[&str], manifest: &str) -> Result<(O
     child.stdin.take().ok_or("no input")?.write_all(manifest.as_bytes()).await?;
     let output = child.wait_with_output().await?;
     let report: Value = serde_json::from_slice(&output.stdout)?;
-    Ok((output.status.code(), report["clusters"][0]["findings"].as_array().ok_or("no findings")?.clone()))
+    let clusters = report["clusters"].as_array().ok_or("no clusters")?;
+    let findings = clusters.iter().filter_map(|cluster| cluster["findings"].as_array()).flatten();
+    Ok((output.status.code(), findings.cloned().collect()))
 }
 
 fn has_obstacle(findings: &[Value], rule: &str, fix: &str) -> bool {

@@ -135,7 +135,8 @@ fn explain_pause(pause: Pause) -> &'static str {
 }
 
 /// The field is named first; the error itself says what to write instead.
-fn render_schedule_error(error: &ScheduleError) -> String {
+/// The error with the name of its field.
+pub(crate) fn render_schedule_error(error: &ScheduleError) -> String {
     let field = match error {
         ScheduleError::TimeZone { .. } => "spec.timeZone",
         _ => "spec.schedule",

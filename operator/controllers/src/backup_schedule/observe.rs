@@ -4,7 +4,7 @@
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use pgherd_core::backup::schedule::Schedule;
-use pgherd_crds::{Backup, BackupSchedule, Reason, names::keys, v1alpha1::backup::BackupPhase};
+use pgherd_crds::{Backup, BackupSchedule, PostgresCluster, Reason, names::keys, v1alpha1::backup::BackupPhase};
 
 use super::decide::{KnownBackup, KnownState, ScheduleFacts};
 use crate::{
@@ -60,6 +60,12 @@ fn observe_block(context: &Context, namespace: &str, cluster: &str) -> Option<(R
         let message = format!("there is no PostgresCluster {cluster} (spec.clusterRef.name) in this namespace");
         return Some((Reason::ClusterNotFound, message));
     };
+    find_block(&found)
+}
+
+/// Why this cluster can have no backups.
+pub(crate) fn find_block(found: &PostgresCluster) -> Option<(Reason, String)> {
+    let cluster = found.name_any();
     if found.metadata.deletion_timestamp.is_some() {
         return Some((Reason::ClusterDeleted, format!("the PostgresCluster {cluster} is being deleted")));
     }

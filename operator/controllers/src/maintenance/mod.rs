@@ -152,6 +152,17 @@ impl Progress {
     }
 }
 
+/// What the tasks would refuse in a schedule's spec.
+pub(crate) fn list_invalid_settings(schedule: &BackupSchedule) -> impl Iterator<Item = String> {
+    [
+        VerificationTask::of(schedule, None).err(),
+        RetentionTask::of(schedule, None).err(),
+        DumpTask::of(schedule, None).err(),
+    ]
+    .into_iter()
+    .flatten()
+}
+
 /// One round of all tasks.
 pub async fn maintain(round: &ScheduleRound<'_>) -> Result<Maintenance, MaintenanceError> {
     let old = round.schedule.status.clone().unwrap_or_default();

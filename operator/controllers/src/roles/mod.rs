@@ -6,6 +6,7 @@ mod of_cluster;
 mod owners;
 mod passwords;
 mod postgres_role;
+pub(crate) mod refusal;
 mod state;
 mod tenants;
 

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use kube::{Resource, ResourceExt, runtime::controller::Action};
-use pgherd_core::postgres::roles::{Lack, OWN_ROLES, RoleProblem, RolesRequest, why_not_ordinary};
+use pgherd_core::postgres::roles::{Lack, OWN_ROLES, RoleProblem, RolesRequest};
 use pgherd_crds::{
     PostgresCluster, PostgresRole, PostgresRoleStatus, Reason,
     v1alpha1::{postgres_role::RoleDeletionPolicy, shared::LocalReference},
@@ -13,6 +13,7 @@ use super::{
     keep::{Asker, RolesError, expects_primary, keep_roles},
     owners::keep_owners,
     passwords::is_app_role,
+    refusal::{find_refusal, find_rival},
     state::RoleState,
     tenants,
 };
@@ -73,24 +74,16 @@ async fn keep_role(
     let Some(cluster) = cluster else {
         return refuse(Reason::ClusterMissing, explain_missing(context, role));
     };
-    if !tenants::is_admitted(cluster, role) {
-        let (cluster, namespace) = (cluster.name_any(), role.namespace().unwrap_or_default());
-        let why =
-            format!("spec.roleNamespaces of the PostgresCluster {cluster} does not list the namespace {namespace}");
-        return refuse(Reason::NamespaceRefused, why);
+    if let Some((reason, why)) =
+        find_refusal(cluster, role, &declared.wanted, observe_rival(context, cluster, role, name))
+    {
+        return refuse(reason, why);
     }
     if role.tenant().is_some() && is_app_role(context, cluster, name).await? {
         return refuse(
             Reason::RoleRefused,
             format!("the role \"{name}\" belongs to another namespace: choose another name"),
         );
-    }
-    if let Some(rival) = find_rival(context, cluster, role, name) {
-        return refuse(Reason::RoleConflict, format!("{rival} declares the role {name} already"));
-    }
-    // Older agents don't refuse this.
-    if let Some(why) = why_not_ordinary(&declared.wanted) {
-        return refuse(Reason::RoleRefused, why);
     }
     if declared.wanted.has_external_password && is_app_role(context, cluster, name).await? {
         let why = format!(
@@ -125,22 +118,9 @@ fn explain_missing(context: &Context, role: &PostgresRole) -> String {
     }
 }
 
-/// Who has declared the role before: the cluster itself, or an older PostgresRole of the same namespace. Between the cluster and a
-/// tenant, the primary decides by whose the role is.
-fn find_rival(context: &Context, cluster: &PostgresCluster, role: &PostgresRole, name: &str) -> Option<String> {
-    if role.tenant().is_none() && cluster.spec.roles.iter().flatten().any(|known| known.name == name) {
-        return Some("spec.roles of the PostgresCluster".to_owned());
-    }
-    let age = |role: &PostgresRole| (role.metadata.creation_timestamp.as_ref().map(|time| time.0), role.name_any());
-    let is_rival = |other: &PostgresRole| {
-        (other.cluster_namespace(), &other.spec.cluster_ref.name)
-            == (role.cluster_namespace(), &role.spec.cluster_ref.name)
-            && other.spec.name.clone().unwrap_or_else(|| other.name_any()) == name
-            && age(other) < age(role)
-    };
+fn observe_rival(context: &Context, cluster: &PostgresCluster, role: &PostgresRole, name: &str) -> Option<String> {
     let others = context.stores.postgres_roles.of_namespace(&role.namespace()?);
-    let rival = others.into_iter().find(|other| is_rival(other))?;
-    Some(format!("the PostgresRole {}", rival.name_any()))
+    find_rival(cluster, role, name, others.iter().map(|other| &**other))
 }
 
 /// The object goes: with the role where that is asked for, and at once where there is no cluster any more.
@@ -186,7 +166,7 @@ async fn may_drop(
     role: &PostgresRole,
     name: &str,
 ) -> Result<bool, RolesError> {
-    if OWN_ROLES.contains(&name) || find_rival(context, cluster, role, name).is_some() {
+    if OWN_ROLES.contains(&name) || observe_rival(context, cluster, role, name).is_some() {
         return Ok(false);
     }
     if let Some(tenant) = role.tenant() {

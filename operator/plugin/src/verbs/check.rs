@@ -1,25 +1,28 @@
-//! `check`: whether this Kubernetes would accept a cluster, and let it fail over. It only reads and makes dry runs.
+//! `check`: whether this Kubernetes would accept a cluster, and let it fail over. Without `--store`, it only reads and makes dry runs.
 //!
 //! The plugin has no description of pgherd's objects. It asks the installed operator for them.
 
 mod admission;
+mod files;
 mod fixes;
 mod manifest;
 mod nodes;
 mod operator;
+mod own_objects;
 mod report;
 mod storage;
+mod store;
 
 use kube::api::ListParams;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use self::{
     admission::Trials,
-    manifest::Manifest,
+    manifest::{CLUSTER, Manifest, Subject},
     report::{Level, Report, Topic},
 };
 use crate::{
-    api::{Api, CLASSES, CLUSTERS, Kind, SCHEDULES, Write},
+    api::{Api, CLASSES, CLUSTERS, Kind},
     cli::Check,
     error::{Error, Result},
     json::Fields,
@@ -28,13 +31,11 @@ use crate::{
 };
 
 pub(crate) async fn run(session: &Session, call: &Check) -> Result<i32> {
-    let manifest = match &call.filename {
-        Some(path) => Manifest::read(path, session.connection.namespace.as_deref(), &session.api.namespace)?,
-        None => Manifest::of(session.api.get(CLUSTERS, call.name.as_deref().unwrap_or_default()).await?),
-    };
+    let manifest = Manifest::read(call, session.connection.namespace.as_deref(), &session.api.namespace)?;
+    let named = call.name.as_deref().map(|name| (session.api.namespace.as_str(), name));
     let mut reports = Vec::new();
-    for cluster in manifest.list("PostgresCluster") {
-        reports.push(wait::limit(session, check(session, call, &manifest, cluster)).await?);
+    for subject in named.into_iter().chain(manifest.list_subjects()) {
+        reports.push(wait::limit(session, check(session, call, &manifest, subject)).await?);
     }
     let code = report::decide_exit_code(&reports);
     terminal::print(&match session.wants_json {
@@ -44,38 +45,84 @@ pub(crate) async fn run(session: &Session, call: &Check) -> Result<i32> {
     Ok(code)
 }
 
-async fn check(session: &Session, call: &Check, manifest: &Manifest, cluster: &Value) -> Result<Report> {
-    let api = &session.api.within(cluster.text("metadata.namespace"));
-    let mut trials = Trials::new(api, cluster);
+async fn check(session: &Session, call: &Check, manifest: &Manifest, subject: Subject<'_>) -> Result<Report> {
+    let api = &session.api.within(subject.0);
+    let mut trials = Trials::new(api, manifest, subject.1);
+    let accepted = own_objects::try_all(&mut trials, api, manifest, subject).await?;
+    let is_cluster = |object: &&Value| object["kind"] == CLUSTER;
+    let (cluster, is_accepted) = match (accepted.iter().rfind(is_cluster), manifest.list_own(subject).find(is_cluster))
+    {
+        (Some(cluster), _) => (cluster.clone(), true),
+        (None, Some(refused)) => (refused.clone(), false),
+        (None, None) if call.name.is_some() => (api.get(CLUSTERS, subject.1).await?, true),
+        (None, None) => match find_existing(api, subject.1, &accepted, &mut trials.report).await? {
+            Some(cluster) => (cluster, true),
+            None => return Ok(trials.report),
+        },
+    };
     let mut objects = Vec::new();
-    match try_manifest(&mut trials, api, manifest, cluster).await? {
-        Some(question) => {
-            if let Some(preview) = operator::ask(session, call, api, question, &mut trials.report).await? {
-                objects = preview.items("objects").to_vec();
-                trials.try_objects(&objects, manifest).await?;
-                trials.try_changes(preview.items("changes")).await?;
-            }
+    if is_accepted {
+        let question = own_objects::build_question(api, cluster.clone(), accepted, &mut trials.report).await?;
+        if let Some(preview) = operator::ask(session, call, api, question, &mut trials.report).await? {
+            objects = preview.items("objects").to_vec();
+            trials.try_objects(&cluster, &objects).await?;
+            trials.try_changes(preview.items("changes")).await?;
         }
-        None => trials.report.add(
+    } else {
+        let message = "The cluster's objects were not tried, because its manifest is refused.";
+        trials.report.add(
             Level::Unchecked,
             Topic::Admission,
-            "The cluster's objects were not tried, because its manifest is refused.",
+            message,
             "Correct the manifest, and run this command again.",
-        ),
+        );
     }
     let mut report = trials.report;
-    let all = api.within("");
+    check_platform(&api.within(""), manifest, &cluster, &objects, &mut report).await?;
+    if call.store {
+        store::check(session, &cluster, &mut report).await?;
+    } else if call.name.is_some() {
+        store::offer(session, &cluster, &mut report);
+    }
+    Ok(report)
+}
+
+/// The cluster that the `dependants` name, and that the manifest lacks.
+async fn find_existing(api: &Api, name: &str, dependants: &[Value], report: &mut Report) -> Result<Option<Value>> {
+    let found = api.get(CLUSTERS, name).await;
+    if !matches!(found, Err(Error::NotFound(_))) {
+        return report.keep(Topic::Manifest, "The objects that name this cluster", found);
+    }
+    let message = format!("There is no PostgresCluster {name}, in the manifest or in the namespace {}.", api.namespace);
+    for object in dependants {
+        report.add_about(
+            Level::Obstacle,
+            Topic::Manifest,
+            &message,
+            "Correct spec.clusterRef.",
+            Some(admission::name(object)),
+        );
+    }
+    Ok(None)
+}
+
+async fn check_platform(
+    api: &Api,
+    manifest: &Manifest,
+    cluster: &Value,
+    objects: &[Value],
+    report: &mut Report,
+) -> Result<()> {
     let everything = ListParams::default();
-    let nodes = all.list(Kind("v1", "nodes"), &everything).await;
+    let nodes = api.list(Kind("v1", "nodes"), &everything).await;
     let nodes = report.keep(Topic::Nodes, "The nodes", nodes)?;
-    let zones = nodes.map_or(0, |nodes| nodes::judge(cluster, &nodes, &mut report));
-    let classes = all.list(CLASSES, &everything).await;
+    let zones = nodes.map_or(0, |nodes| nodes::judge(cluster, &nodes, report));
+    let classes = api.list(CLASSES, &everything).await;
     if let Some(mut classes) = report.keep(Topic::Storage, "The storage classes", classes)? {
         classes.extend(manifest.list("StorageClass").cloned());
-        storage::judge(&storage::list_uses(cluster, &objects), &classes, zones, &mut report);
+        storage::judge(&storage::list_uses(cluster, objects), &classes, zones, report);
     }
-    check_attributes_classes(&all, manifest, cluster, &mut report).await?;
-    Ok(report)
+    check_attributes_classes(api, manifest, cluster, report).await
 }
 
 /// A dry run accepts a claim whose VolumeAttributesClass does not exist, and the claim then never gets a volume.
@@ -98,56 +145,4 @@ async fn check_attributes_classes(api: &Api, manifest: &Manifest, cluster: &Valu
         }
     }
     Ok(())
-}
-
-/// Tries the cluster and its schedules. Unless the cluster is refused, it returns them as the operator would read them.
-async fn try_manifest(
-    trials: &mut Trials<'_>,
-    api: &Api,
-    manifest: &Manifest,
-    cluster: &Value,
-) -> Result<Option<Value>> {
-    let is_its = |object: &&Value| {
-        object.at("spec.clusterRef.name") == cluster.at("metadata.name")
-            && object.text("metadata.namespace") == api.namespace
-    };
-    let mut schedules: Vec<Value> = manifest.list("BackupSchedule").filter(is_its).cloned().collect();
-    let mut accepted = Some(cluster.clone());
-    if manifest.is_file {
-        accepted = try_own(trials, api, cluster).await?;
-        let mut accepted_schedules = Vec::new();
-        for schedule in &schedules {
-            accepted_schedules.extend(try_own(trials, api, schedule).await?);
-        }
-        schedules = accepted_schedules;
-    }
-    let Some(mut cluster) = accepted else { return Ok(None) };
-    if cluster.given("metadata.uid").is_none() {
-        cluster["metadata"]["uid"] = json!("00000000-0000-0000-0000-000000000000");
-    }
-    let existing = api.list(SCHEDULES, &ListParams::default()).await;
-    let existing = trials.report.keep(Topic::Admission, "The existing BackupSchedules", existing)?.unwrap_or_default();
-    let is_new = |schedule: &&Value| schedules.iter().all(|known| known.name() != schedule.name());
-    let existing: Vec<Value> = existing.iter().filter(is_its).filter(is_new).cloned().collect();
-    Ok(Some(json!({"cluster": cluster, "schedules": ([schedules, existing].concat())})))
-}
-
-/// Tries an object of the user's manifest. None if it is refused.
-async fn try_own(trials: &mut Trials<'_>, api: &Api, object: &Value) -> Result<Option<Value>> {
-    let live = api.look_up(object).await?;
-    if live.code == 401 {
-        return Err(Error::Failed("The API server does not accept your credentials. Log in again.".to_owned()));
-    }
-    let write = if live.code == 200 { Write::ReplaceSpec } else { Write::Create };
-    let answer = api.dry_run(write, object).await?;
-    Ok(match trials.note(Topic::Manifest, &admission::name(object), object, &answer) {
-        Level::Obstacle => None,
-        Level::Unchecked if live.code == 200 => {
-            let mut changed = live.body;
-            changed["spec"] = object["spec"].clone();
-            Some(changed)
-        }
-        Level::Unchecked => Some(object.clone()),
-        Level::Fine | Level::Warning => Some(answer.body),
-    })
 }

@@ -3,24 +3,34 @@
 use std::{io::Write, process::ExitCode};
 
 use pgherd_backup::store::{Finding, ObjectStore, Tried, check_store as try_store};
+use serde_json::json;
 
-use super::{LocationArgs, Outcome, Unused};
+use super::{CheckStoreArgs, Outcome, Unused, print};
 use crate::commands::process::build_runtime;
 
 /// `pgherd check-store`: ends with 1 where pgherd can't work with the store.
 ///
 /// # Errors
 /// What kept it from trying, for standard error.
-pub fn check_store(args: &LocationArgs) -> Outcome {
-    args.warn_of("check-store", &[Unused::SystemId, Unused::BackupId, Unused::Recipients, Unused::Identity]);
-    let location = args.read_open()?.cluster;
+pub fn check_store(CheckStoreArgs { store: args, json }: &CheckStoreArgs) -> Outcome {
+    args.location.warn_of("check-store", &[Unused::SystemId, Unused::BackupId, Unused::Recipients, Unused::Identity]);
+    let location = if args.instance { args.read_location()? } else { args.location.read_open()?.cluster };
+    args.give_way()?;
     let parts = [location.store.prefix.trim_matches('/'), location.cluster.as_str()];
     let prefix: String = parts.iter().filter(|part| !part.is_empty()).map(|part| format!("{part}/")).collect();
     let tried = build_runtime()?.block_on(async {
         let store = ObjectStore::connect(&location.store).await?;
         Ok::<_, Box<dyn std::error::Error>>(try_store(&store, &prefix).await)
     })?;
-    write!(std::io::stdout().lock(), "{}", render(&tried))?;
+    if *json {
+        let describe = |tried: &Tried| {
+            let (word, more) = describe(&tried.finding);
+            json!({"what": tried.what, "result": word.to_lowercase(), "message": more})
+        };
+        print(&tried.iter().map(describe).collect())?;
+    } else {
+        write!(std::io::stdout().lock(), "{}", render(&tried))?;
+    }
     let usable = !tried.iter().any(|tried| matches!(tried.finding, Finding::Fails(_)));
     if !usable {
         eprintln!("pgherd: this store can't be used as it is");
@@ -28,14 +38,18 @@ pub fn check_store(args: &LocationArgs) -> Outcome {
     Ok(if usable { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
+fn describe(finding: &Finding) -> (&'static str, Option<&String>) {
+    match finding {
+        Finding::Works => ("works", None),
+        Finding::Otherwise(how) => ("lacks", Some(how)),
+        Finding::Fails(why) => ("FAILS", Some(why)),
+    }
+}
+
 fn render(tried: &[Tried]) -> String {
     let width = tried.iter().map(|tried| tried.what.len()).max().unwrap_or_default();
     let line = |Tried { what, finding }: &Tried| {
-        let (word, more) = match finding {
-            Finding::Works => ("works", None),
-            Finding::Otherwise(how) => ("lacks", Some(how)),
-            Finding::Fails(why) => ("FAILS", Some(why)),
-        };
+        let (word, more) = describe(finding);
         format!("{what:width$}  {word}{}\n", more.map_or(String::new(), |more| format!("  {more}")))
     };
     tried.iter().map(line).collect()

@@ -33,7 +33,8 @@ use tokio_util::sync::CancellationToken;
 
 use args::Unused;
 pub use args::{
-    BackupArgs, FetchDumpArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, StoreArgs, VerifyArgs,
+    BackupArgs, CheckStoreArgs, FetchDumpArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs,
+    StoreArgs, VerifyArgs,
 };
 pub use check::check_store;
 pub use dumps::{fetch_dump, list_dumps};

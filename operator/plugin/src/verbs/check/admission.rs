@@ -23,8 +23,7 @@ const OF_RIGHTS: [&str; 4] =
 pub(super) struct Trials<'a> {
     api: &'a Api,
     pub report: Report,
-    /// The cluster says that one of its pods is refused. That need not be the pod that is tried.
-    lacks_pod: bool,
+    manifest: &'a Manifest,
 }
 
 /// Such as `Pod/shop-0`.
@@ -33,19 +32,22 @@ pub(super) fn name(object: &Value) -> String {
 }
 
 impl<'a> Trials<'a> {
-    pub(super) fn new(api: &'a Api, cluster: &Value) -> Self {
-        let lacks_pod =
-            cluster.condition(STALLED, "True").is_some_and(|stall| stall.text("reason") == Reason::PodRefused.as_str());
-        Self { api, report: Report::new(cluster), lacks_pod }
+    pub(super) fn new(api: &'a Api, manifest: &'a Manifest, cluster: &str) -> Self {
+        Self { api, manifest, report: Report::new(&json!({"metadata": {"name": cluster, "namespace": api.namespace}})) }
     }
 
-    pub(super) async fn try_objects(&mut self, objects: &[Value], manifest: &Manifest) -> Result<()> {
-        let accounts =
-            objects.iter().filter(|object| object["kind"] == "ServiceAccount").chain(manifest.list("ServiceAccount"));
+    pub(super) async fn try_objects(&mut self, cluster: &Value, objects: &[Value]) -> Result<()> {
+        // The cluster says that one of its pods is refused. That need not be the pod that is tried.
+        let lacks_pod =
+            cluster.condition(STALLED, "True").is_some_and(|stall| stall.text("reason") == Reason::PodRefused.as_str());
+        let accounts = objects
+            .iter()
+            .filter(|object| object["kind"] == "ServiceAccount")
+            .chain(self.manifest.list("ServiceAccount"));
         let coming: Vec<&str> = accounts.map(Fields::name).collect();
         let mut accepted = 0;
         for object in objects {
-            if let Some(answer) = self.try_object(object, &coming).await? {
+            if let Some(answer) = self.try_object(object, &coming, lacks_pod).await? {
                 accepted += usize::from(self.note(Topic::Admission, &name(object), object, &answer) == Level::Fine);
             }
         }
@@ -57,7 +59,7 @@ impl<'a> Trials<'a> {
     }
 
     /// None if the name is taken. `coming` are the ServiceAccounts that will exist by the time of the first pod.
-    async fn try_object(&mut self, object: &Value, coming: &[&str]) -> Result<Option<Answer>> {
+    async fn try_object(&mut self, object: &Value, coming: &[&str], lacks_pod: bool) -> Result<Option<Answer>> {
         if !CREATED.contains(&object.text("kind")) {
             let live = self.api.look_up(object).await?;
             if live.code == 200 && live.body["metadata"]["labels"][keys::CLUSTER] != self.report.cluster.as_str() {
@@ -81,7 +83,7 @@ impl<'a> Trials<'a> {
         }
         // A quota counts the dry run of an existing object a second time. Quotas come last, so all other rules have passed.
         let is_counted_twice = object["kind"] != "Secret"
-            && !(self.lacks_pod && object["kind"] == "Pod")
+            && !(lacks_pod && object["kind"] == "Pod")
             && answer.body.text("message").contains("exceeded quota")
             && self.api.look_up(object).await?.code == 200;
         if is_counted_twice || answer.body["reason"] == "AlreadyExists" {
@@ -120,6 +122,13 @@ impl<'a> Trials<'a> {
                 &find_fix(topic, object, warning),
                 Some(what.to_owned()),
             );
+        }
+        let is_missing = |namespace: &Value| answer.code == 404 && answer.body.at("details.name") == namespace.name();
+        if answer.body.at("details.kind") == "namespaces" && self.manifest.list("Namespace").any(is_missing) {
+            let message = "These objects can't be tried before the Namespace of the manifest exists.";
+            let fix = "Create the namespace, and run this command again.";
+            self.report.add_about(Level::Unchecked, topic, message, fix, Some(what.to_owned()));
+            return Level::Unchecked;
         }
         let (level, message) = judge(object, answer);
         let fix = match level {

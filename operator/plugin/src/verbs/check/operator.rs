@@ -8,7 +8,11 @@ use pgherd_crds::names::{self, keys};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 
-use super::report::{Level, Report, Topic};
+use super::{
+    admission::name,
+    manifest::DEPENDANTS,
+    report::{Level, Report, Topic},
+};
 use crate::{
     api::{Api, BACKUPS, CLUSTERS, Kind, PODS},
     cli::{Check, Connection},
@@ -55,8 +59,15 @@ pub(super) async fn ask(
     match run_preview(session, pod, &question).await {
         Ok(preview) => {
             for problem in preview.items("problems").iter().filter_map(Value::as_str) {
-                let message = format!("The operator would refuse the cluster: {problem}");
+                let message = format!("The operator would refuse this: {problem}");
                 report.add(Level::Obstacle, Topic::Operator, &message, "Correct the setting that the message names.");
+            }
+            if preview["hasJudgedDependants"] != true {
+                let (message, fix) =
+                    ("The operator has not judged these objects.", "Upgrade it to version 0.9.0 or later.");
+                for object in DEPENDANTS.iter().flat_map(|(_, list)| question.items(list)) {
+                    report.add_about(Level::Unchecked, Topic::Operator, message, fix, Some(name(object)));
+                }
             }
             Ok(Some(preview))
         }

@@ -13,7 +13,7 @@ use crate::{
 const NEVER_CHECKED: [&str; 5] = [
     "whether all pods together fit the quota and the nodes",
     "whether the images can be pulled",
-    "the object store and the Secrets that the manifest names",
+    "the Secrets that the manifest names, and without --store the object store",
     "rules that depend on who sends a request",
     "the containers of a major upgrade",
 ];
@@ -39,6 +39,7 @@ pub(super) enum Topic {
     Failover,
     Storage,
     Nodes,
+    Store,
 }
 
 #[derive(Debug, Serialize)]

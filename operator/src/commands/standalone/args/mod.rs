@@ -17,7 +17,7 @@ pub use backup::BackupArgs;
 pub use location::LocationArgs;
 pub use losses::LossesArgs;
 pub use restore::RestoreArgs;
-pub use store::StoreArgs;
+pub use store::{CheckStoreArgs, StoreArgs};
 pub(super) use unused::Unused;
 
 /// Flags of `pgherd fetch-dump`.

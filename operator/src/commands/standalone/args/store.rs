@@ -25,6 +25,16 @@ pub struct StoreArgs {
     pub instance: bool,
 }
 
+/// The flags of `check-store`.
+#[derive(Clone, Debug, Args)]
+pub struct CheckStoreArgs {
+    #[command(flatten)]
+    pub store: StoreArgs,
+    /// Print a JSON list instead of the table.
+    #[arg(long)]
+    pub json: bool,
+}
+
 /// The lowest priority.
 const NICENESS: i32 = 19;
 
