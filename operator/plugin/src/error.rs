@@ -54,6 +54,8 @@ pub(crate) enum Error {
     Yaml(#[from] serde_saphyr::SerializeError),
     #[error("Failed to compile a regular expression: {0}")]
     Pattern(#[from] regex::Error),
+    #[error("Failed to draw a progress bar: {0}")]
+    Bar(#[from] indicatif::style::TemplateError),
 }
 
 impl Error {

@@ -9,6 +9,7 @@ mod entry_id;
 mod error;
 mod exec;
 mod json;
+mod progress;
 mod request;
 mod screens;
 mod session;

@@ -8,6 +8,7 @@ use serde_json::Value;
 use crate::{
     api::{Api, Kind},
     error::{Error, Result},
+    progress::{Amount, Bar},
     session::Session,
     terminal,
 };
@@ -26,7 +27,19 @@ pub(crate) enum Step {
     Unanswered,
     /// An empty text gets no line.
     Going(String),
+    /// A terminal gets a bar in place of the text.
+    Copying(String, Amount),
     Done(String),
+}
+
+impl Step {
+    /// The step of an instance, which may be copying data.
+    pub(crate) fn of_member(member: &Value, text: String) -> Self {
+        match Amount::of_member(member) {
+            Some(amount) => Self::Copying(text, amount),
+            None => Self::Going(text),
+        }
+    }
 }
 
 /// Returns the object as it was at the end. An API server that does not answer is waited for.
@@ -50,12 +63,18 @@ pub(crate) async fn follow_in(
     let begun = Instant::now();
     let (mut answered, mut said) = (begun, String::new());
     let watching = async {
+        let mut bar = Bar::default();
         loop {
             let look = async {
                 let object = api.get(kind, name).await?;
                 Ok((judge(&object).await?, object))
             };
-            let text = match look.await {
+            let seen = look.await;
+            if !matches!(seen, Ok((Step::Copying(..), _))) {
+                bar.clear();
+            }
+            let text = match seen {
+                Ok((Step::Copying(text, amount), _)) => Some(if bar.show(amount)? { String::new() } else { text }),
                 Ok((Step::Done(text), object)) => return session.say_step(&text).map(|()| object),
                 Ok((Step::Unanswered, _)) if answered.elapsed() > TIMEOUT => return Err(Error::NoOperator),
                 Ok((Step::Unanswered, _)) => None,
@@ -70,7 +89,7 @@ pub(crate) async fn follow_in(
                     said = text;
                 }
             }
-            let _counter = Counter::show(begun);
+            let _counter = if bar.is_shown() { None } else { Counter::show(begun) };
             tokio::time::sleep(if begun.elapsed() < AT_FIRST.0 { AT_FIRST.1 } else { PAUSE }).await;
         }
     };

@@ -9,6 +9,7 @@ use crate::{
     cli::Change,
     error::{DONE, Error, Result},
     json::Fields,
+    progress::Amount,
     session::Session,
     wait::{self, Step},
 };
@@ -58,7 +59,11 @@ fn judge(backup: &Value) -> Result<Step> {
         ("Running", _) if status.given("error").is_none() => {
             let left = status.given("eta").filter(|eta| *eta != "unknown").map(|eta| format!("{eta} left"));
             let parts = [status.given("progress"), status.given("size"), left.as_deref()];
-            Ok(Step::Going(parts.into_iter().flatten().collect::<Vec<_>>().join(", ")))
+            let text = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
+            Ok(match status["bytesDone"].as_u64() {
+                None | Some(0) => Step::Going(String::new()),
+                Some(done) => Step::Copying(text, Amount { done, total: status["bytesTotal"].as_u64() }),
+            })
         }
         _ => Ok(Step::Going(why.to_owned())),
     }
@@ -71,8 +76,12 @@ mod tests {
     #[test]
     fn only_a_restorable_backup_is_a_success() {
         let judge = |status: Value| judge(&json!({"metadata": {"name": "b"}, "status": status})).ok();
-        let running = json!({"phase": "Running", "progress": "25%", "size": "66.1 MiB", "eta": "11 s"});
-        assert_eq!(judge(running), Some(Step::Going("25%, 66.1 MiB, 11 s left".into())));
+        let running = json!({"phase": "Running", "progress": "25%", "size": "66.1 MiB", "eta": "11 s", "bytesDone": 1, "bytesTotal": 4});
+        assert_eq!(
+            judge(running),
+            Some(Step::Copying("25%, 66.1 MiB, 11 s left".into(), Amount { done: 1, total: Some(4) }))
+        );
+        assert_eq!(judge(json!({"phase": "Running", "size": "0 B", "bytesDone": 0})), Some(Step::Going(String::new())));
         assert_eq!(
             judge(json!({"phase": "Completed", "restorable": true})),
             Some(Step::Done("b is restorable".into()))

@@ -3,6 +3,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
+    pin::pin,
 };
 
 use serde_json::{Value, json};
@@ -17,6 +18,7 @@ use crate::{
     error::{DONE, Error, Result},
     exec::{EXEC, Instance, PROGRAM, Server, describe_failure, failed_to_run},
     json::Fields,
+    progress::{Amount, Bar, REDRAW},
     screens::layout::{clean, size, table},
     session::Session,
     terminal, time,
@@ -145,7 +147,13 @@ async fn download(reader: Instance<'_>, id: &str, file: &Value, path: &Path) -> 
     kubectl.args([PROGRAM, "fetch-dump", "--instance", &format!("--id={id}"), &which]).kill_on_drop(true);
     kubectl.stdin(std::process::Stdio::null()).stderr(std::process::Stdio::piped());
     let child = kubectl.stdout(partial.as_file().try_clone().map_err(failed)?).spawn().map_err(failed_to_run)?;
-    let output = child.wait_with_output().await.map_err(failed_to_run)?;
+    let (mut ending, mut bar) = (pin!(child.wait_with_output()), Bar::default());
+    let output = loop {
+        bar.show(Amount { done: partial.as_file().metadata().map_err(failed)?.len(), total: file["bytes"].as_u64() })?;
+        if let Ok(output) = tokio::time::timeout(REDRAW, &mut ending).await {
+            break output.map_err(failed_to_run)?;
+        }
+    };
     if !output.status.success() {
         return Err(Error::Failed(format!("{} failed to read the dump: {}", reader.pod, describe_failure(&output))));
     }

@@ -66,7 +66,7 @@ fn judge(before: &Value, now: &Value, pod: &str) -> Step {
         |answer: &&Value| answer["annotation"] == keys::REBUILD && !before.items("status.requests").contains(answer);
     let answer = now.items("status.requests").iter().find(is_ours).filter(|_| SILENT.contains(&member.text("phase")));
     let answer = answer.map(|answer| answer.text("message").to_owned());
-    Step::Going(answer.into_iter().chain(describe_work(member)).collect::<Vec<_>>().join("; "))
+    Step::of_member(member, answer.into_iter().chain(describe_work(member)).collect::<Vec<_>>().join("; "))
 }
 
 #[cfg(test)]

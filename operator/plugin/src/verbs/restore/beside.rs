@@ -156,10 +156,11 @@ pub(crate) fn judge(copy: &Value, now: &Zoned) -> std::result::Result<Step, Stri
     if let Some(obstacle) = [RECOVERY_SKIPPED, STALLED].iter().find_map(|type_| copy.condition(type_, "True")) {
         return Err(obstacle.text("message").to_owned());
     }
+    let member = &copy.at("status.members")[0];
     Ok(match copy.condition(READY, "True") {
         _ if copy.items("status.conditions").is_empty() => Step::Unanswered,
         Some(_) => Step::Done(describe_result(copy, "spec.bootstrap.recovery", "status.recovery", now)),
-        None => Step::Going(describe_work(&copy.at("status.members")[0]).unwrap_or_default()),
+        None => Step::of_member(member, describe_work(member).unwrap_or_default()),
     })
 }
 

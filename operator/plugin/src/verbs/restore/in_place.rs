@@ -71,7 +71,8 @@ fn judge(cluster: &Value, id: &str, now: &Zoned) -> Result<Step> {
         "Completed" => Ok(Step::Going("waiting until commits work".to_owned())),
         phase => {
             let general = restore.given("message").map_or_else(|| phase.to_lowercase(), String::from);
-            Ok(Step::Going(describe_work(cluster.member(restore.text("pod"))).unwrap_or(general)))
+            let member = cluster.member(restore.text("pod"));
+            Ok(Step::of_member(member, describe_work(member).unwrap_or(general)))
         }
     }
 }
