@@ -1,4 +1,4 @@
-//! The demo's dropped table: `kubectl pgherd look` finds it, and undoes the drop in the running cluster.
+//! The demo's dropped table: `kubectl pgherd look` finds it, and `undo` brings it back in the running cluster.
 
 use pgherd_e2e::{Result, cluster::Cluster, kubectl::run, postgres::psql};
 
@@ -19,8 +19,8 @@ pub(crate) async fn take_back(shop: &Cluster) -> Result<()> {
     let list: serde_json::Value = serde_json::from_str(&list)?;
     let drop = list["losses"].as_array().into_iter().flatten().rfind(|loss| loss["table"] == "orders");
     let id = drop.and_then(|loss| loss["id"].as_str()).ok_or("the list lacks the dropped table")?;
-    for flags in ["--dropped", &format!("--undo {id} --yes"), "--end"] {
-        let line = format!("pgherd look shop {flags} -n {NAMESPACE}");
+    for command in ["look shop --dropped", &format!("undo shop {id} --yes"), "look shop --end"] {
+        let line = format!("pgherd {command} -n {NAMESPACE}");
         println!("\n$ kubectl {line}");
         let status = tokio::process::Command::new("kubectl").args(line.split(' ')).status().await?;
         if !status.success() {

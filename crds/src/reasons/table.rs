@@ -56,20 +56,20 @@ reasons! {
         "check its storage, its node and `spec.resources`: `kubectl describe pod POD`", "failures.md#a-slow-primary";
     FailoverBlocked | QuorumMissing => NeedsYou, "too few instances answer for a safe failover",
         "bring back the missing instances, starting with why their pods are down: `kubectl describe pod POD`"
-        or "if they are lost for good, force a failover: `kubectl pgherd move CLUSTER POD --force`"
+        or "if they are lost for good, force a failover: `kubectl pgherd switchover CLUSTER POD --force`"
         losing "the commits that only the missing instances have",
         "troubleshoot.md#no-primary";
     FormerPrimaryAwaited => Passing, "the failover waits for the former primary, which has the newest commits",
         "wait, or find out why its pod is down: `kubectl describe pod POD`"
-        or "force a failover: `kubectl pgherd move CLUSTER POD --force`" losing "the commits that only the former primary has",
+        or "force a failover: `kubectl pgherd switchover CLUSTER POD --force`" losing "the commits that only the former primary has",
         "failures.md#what-you-can-lose";
     RestoreWouldBeUndone => NeedsYou, "only instances with the data from before a restore in place answer",
         "bring back the restored primary, starting with why its pod is down: `kubectl describe pod POD`"
-        or "force a failover: `kubectl pgherd move CLUSTER POD --force`" losing "the restore, and all commits since",
+        or "force a failover: `kubectl pgherd switchover CLUSTER POD --force`" losing "the restore, and all commits since",
         "troubleshoot.md#no-primary";
     OldData => NeedsYou, "the best instance has older data than the Lease, the archive or another volume knows, so it takes no writes",
         "let the instance with the newer data start, or bring back its volume. If that data is gone, restore the archive into a new cluster: `kubectl pgherd restore CLUSTER --to latest`"
-        or "let the old data serve: `kubectl pgherd move CLUSTER POD --force`" losing "the newer commits",
+        or "let the old data serve: `kubectl pgherd switchover CLUSTER POD --force`" losing "the newer commits",
         "old-data.md#an-instance-stays-closed";
     CommitsLost => NeedsYou, "the archive or an instance has commits that the present database lacks",
         "if the message has a command that restores them into a copy, run it, and take the rows that you need: `kubectl pgherd psql CLUSTER-lost`"
@@ -121,7 +121,7 @@ reasons! {
     RecordNotWritten => NeedsYou, "the cluster can't keep `current.json` in the object store up to date",
         "correct the error in the message. pgherd keeps trying: `kubectl pgherd status CLUSTER -w`", "restore-on-create.md#check-that-it-would-work";
     AgentsOutdated => NeedsYou, "`restoreOnCreate` has no effect until all instances run this version of pgherd",
-        "`kubectl annotate pgc CLUSTER pgherd.dev/restart=now`", "restore-on-create.md#check-that-it-would-work";
+        "`kubectl pgherd restart CLUSTER`", "restore-on-create.md#check-that-it-would-work";
     NotingRest => Passing, "the cluster notes in the object store that it stops on purpose", "wait: `kubectl pgherd status CLUSTER -w`";
     RestNotNoted => NeedsYou, "the cluster has stopped without a note in the object store, so a second cluster could claim its archive",
         "when the object store works, wake the cluster, and then hibernate it again: `kubectl scale pgc CLUSTER --replicas=N`", "restore-on-create.md#hibernation-and-retirement";
@@ -176,7 +176,7 @@ reasons! {
         "check its CPU, disk and network, and look for long queries: `kubectl exec POD -c postgres -- psql -c 'TABLE pg_stat_activity'`";
     ReplicaDamaged => NeedsYou, "pages of a replica have failed their checksum", "rebuild the replica: `kubectl pgherd rebuild CLUSTER POD`";
     PrimaryDamaged => NeedsYou, "pages of the primary have failed their checksum",
-        "make a replica the primary, and rebuild the damaged instance: `kubectl pgherd move CLUSTER; kubectl pgherd rebuild CLUSTER POD`";
+        "make a replica the primary, and rebuild the damaged instance: `kubectl pgherd switchover CLUSTER; kubectl pgherd rebuild CLUSTER POD`";
     AllInstancesDamaged => NeedsYou, "pages have failed their checksum on every instance",
         "restore a backup beside the cluster, and compare the data: `kubectl pgherd restore CLUSTER --to TIME`";
     ErrorRepeats => NeedsYou, "an instance has met an error at every attempt for over a minute",
@@ -232,7 +232,7 @@ reasons! {
     ClaimDeleted => NeedsYou, "the primary's volume claim is being deleted, and its data goes when the pod ends",
         "do not delete the pod. Add an instance, which then takes over: `kubectl scale pgc CLUSTER --replicas=N`", "volumes.md";
     ReplicaClaimDeleted => NeedsYou, "a replica's volume claim is being deleted, and its volume goes when the pod ends",
-        "let pgherd rebuild the replica on a new volume: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`", "volumes.md";
+        "let pgherd rebuild the replica on a new volume: `kubectl pgherd restart CLUSTER`", "volumes.md";
     ForeignData | RegisterLost => NeedsYou, "a volume holds another cluster's data", "put the right volume back: `kubectl get pvc`";
     RegisterUnreadable => NeedsYou, "the cluster's Lease was edited and can't be read", "undo the edit: `kubectl edit lease CLUSTER`";
     ForeignObject => NeedsYou, "another object has a name that pgherd needs",
@@ -255,9 +255,9 @@ reasons! {
     UpdateStopped => NeedsYou, "the update stopped because an instance did not start with the new spec",
         "correct the last change: `kubectl edit pgc CLUSTER`";
     UpdatePending => Notice, "a restart is waiting for its update window, or for your approval",
-        "wait for the window; with the strategy `Supervised`, approve it: `kubectl pgherd move CLUSTER`", "operate.md#changes-that-need-a-restart";
+        "wait for the window; with the strategy `Supervised`, approve it: `kubectl pgherd switchover CLUSTER`", "operate.md#changes-that-need-a-restart";
     RestartNeeded => Notice, "instances still run with earlier settings",
-        "restart them when it is convenient: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
+        "restart them when it is convenient: `kubectl pgherd restart CLUSTER`";
     ImageKept => NeedsYou, "the cluster keeps its image, because the chart's image is older or has another operating system",
         "correct the chart's `postgresImages`, or set `spec.image`";
     ExtensionInUse => NeedsYou, "the instances keep an extension image that was removed from the spec, because a database uses it",
@@ -320,9 +320,9 @@ reasons! {
     ArchivingPending => Passing, "archiving begins when the instances have restarted with the object store's Secrets, or when a copy is proven to be masked",
         "wait: `kubectl pgherd status CLUSTER -w`";
     EncryptionNeedsRestart => NeedsYou, "WAL is not encrypted as the spec says until the instances restart, and that restart is waiting",
-        "restart them now: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
+        "restart them now: `kubectl pgherd restart CLUSTER`";
     ArchivingNeedsRestart => NeedsYou, "WAL is not archived until the instances restart, and that restart is waiting",
-        "restart them now: `kubectl annotate pgc CLUSTER pgherd.dev/restart=now`";
+        "restart them now: `kubectl pgherd restart CLUSTER`";
     NoSchedule => Notice, "the cluster has an object store, but no BackupSchedule",
         "add a BackupSchedule with `clusterRef: {name: CLUSTER}`, unless something else creates its Backups";
     ScheduleSuspended => Notice, "every BackupSchedule of the cluster is suspended", "remove its `spec.suspend`: `kubectl edit pgbs NAME`";

@@ -2,7 +2,11 @@
 
 mod check;
 mod dumps;
+mod hints;
 mod look;
+#[cfg(test)]
+mod tests;
+mod undo;
 
 use std::{path::PathBuf, time::Duration};
 
@@ -11,13 +15,15 @@ use jiff::SignedDuration;
 
 pub(crate) use self::check::Check;
 pub(crate) use self::dumps::Dumps;
+pub(crate) use self::hints::find_hint;
 pub(crate) use self::look::{Before, Inclusion, Look};
+pub(crate) use self::undo::Undo;
 
 const EXIT_CODES: &str = "Exit codes: 0 all is well, or done; 1 error; 2 wrong call; 3 needs you;
 4 no writes, or commits wait; 5 refused; 6 --timeout is over; 7 partly undone;
 8 partly checked; 130 Ctrl-C";
 
-/// Inspect and operate PostgreSQL clusters. Without a verb: which cluster needs you?
+/// Inspect and operate PostgreSQL clusters. Without a verb, list the clusters.
 #[derive(Debug, Parser)]
 #[command(name = "kubectl-pgherd", bin_name = "kubectl pgherd", version = env!("PGHERD_BUILD"), after_help = EXIT_CODES)]
 pub(crate) struct Cli {
@@ -78,7 +84,8 @@ impl Connection {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Does it take writes, and does it need you?
+    /// Show whether a cluster takes writes, and whether it needs you
+    #[command(after_help = "Example:\n  kubectl pgherd status shop")]
     Status {
         #[command(flatten)]
         cluster: Named,
@@ -86,11 +93,17 @@ pub(crate) enum Verb {
         #[arg(short, long)]
         watch: bool,
     },
-    /// Why, and what to type
+    /// Explain what is wrong with a cluster, and which command helps
+    #[command(after_help = "Example:\n  kubectl pgherd explain shop")]
     Explain(Named),
-    /// Would this Kubernetes accept the cluster, and let it fail over?
+    /// List the last failovers, switchovers, restores and upgrades
+    #[command(after_help = "Example:\n  kubectl pgherd history shop")]
+    History(Named),
+    /// Check whether this Kubernetes would accept a cluster, and let it fail over
+    #[command(after_help = "Examples:\n  kubectl pgherd check -f shop.yaml\n  kubectl pgherd check shop --store")]
     Check(Check),
     /// Pack objects, Events and logs into a file, without secrets
+    #[command(after_help = "Example:\n  kubectl pgherd report shop")]
     Report {
         #[command(flatten)]
         cluster: Named,
@@ -99,6 +112,9 @@ pub(crate) enum Verb {
         file: Option<PathBuf>,
     },
     /// Open psql as superuser in the application's database
+    #[command(
+        after_help = "Examples:\n  kubectl pgherd psql shop\n  kubectl pgherd psql shop shop-1 -- -c 'SELECT now()'"
+    )]
     Psql {
         #[command(flatten)]
         cluster: Named,
@@ -110,12 +126,18 @@ pub(crate) enum Verb {
         arguments: Vec<String>,
     },
     /// Make a backup, and wait until it is restorable
+    #[command(after_help = "Example:\n  kubectl pgherd backup shop")]
     Backup(Change),
+    /// List the backups
+    #[command(after_help = "Example:\n  kubectl pgherd backups shop")]
+    Backups(Named),
     /// List the scheduled dumps, or download one
+    #[command(after_help = "Examples:\n  kubectl pgherd dumps shop\n  kubectl pgherd dumps shop --database app")]
     Dumps(Dumps),
     /// Make another instance the primary
-    #[command(aliases = ["switchover", "promote"])]
-    Move {
+    #[command(after_help = "Example:\n  kubectl pgherd switchover shop shop-1")]
+    #[command(aliases = ["move", "promote"])]
+    Switchover {
         #[command(flatten)]
         change: Change,
         /// The new primary [default: the best replica]
@@ -125,7 +147,11 @@ pub(crate) enum Verb {
         #[arg(long, requires = "pod")]
         force: bool,
     },
+    /// Restart the instances one by one, the primary last
+    #[command(after_help = "Example:\n  kubectl pgherd restart shop")]
+    Restart(Change),
     /// Give a replica a new copy of the data
+    #[command(after_help = "Example:\n  kubectl pgherd rebuild shop shop-2")]
     Rebuild {
         #[command(flatten)]
         change: Change,
@@ -137,12 +163,19 @@ pub(crate) enum Verb {
         delete_volumes: bool,
     },
     /// Get back the data of an earlier time, in a new cluster or in place
+    #[command(after_help = "Example:\n  kubectl pgherd restore shop --to 10:21 --into shop-copy")]
     Restore(Restore),
-    /// Find what was dropped or deleted, look at it, and undo that
+    /// List what was dropped or deleted, or open the database as it was before that
+    #[command(after_help = "Examples:\n  kubectl pgherd look shop\n  kubectl pgherd look shop --before last")]
     Look(Look),
+    /// Undo a drop, a delete or an update while the cluster runs
+    #[command(after_help = "Examples:\n  kubectl pgherd undo shop\n  kubectl pgherd undo shop 2:0/702F9E0 --dry-run")]
+    Undo(Undo),
     /// Promote a standby cluster, after a disaster or in a regional switchover
+    #[command(after_help = "Example:\n  kubectl pgherd take-over shop --from-context south")]
     TakeOver(TakeOver),
     /// Install tab completion beside this program
+    #[command(after_help = "Example:\n  kubectl pgherd completion")]
     Completion,
     // People try the following verbs, which other plugins have.
     #[command(hide = true, aliases = ["get", "ls"])]
@@ -153,37 +186,10 @@ pub(crate) enum Verb {
     #[command(hide = true)]
     Version,
     #[command(hide = true)]
-    Restart(Unread),
-    #[command(hide = true, alias = "log")]
-    Logs(Unread),
-    #[command(hide = true)]
     Complete {
         #[arg(last = true)]
         words: Vec<String>,
     },
-}
-
-/// The arguments of a verb that only names the command to use instead.
-#[derive(Debug, Args)]
-pub(crate) struct Unread {
-    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-    words: Vec<String>,
-}
-
-impl Unread {
-    fn cluster(&self) -> String {
-        self.words.first().and_then(|word| parse_cluster(word).ok()).unwrap_or_else(|| "CLUSTER".to_owned())
-    }
-
-    pub(crate) fn hint_at_restart(&self) -> String {
-        let command = format!("kubectl annotate pgc {} pgherd.dev/restart=now", self.cluster());
-        format!("There is no verb restart. This restarts the instances one by one: {command}")
-    }
-
-    pub(crate) fn hint_at_logs(&self) -> String {
-        let command = format!("kubectl logs -l pgherd.dev/cluster={} -c postgres --prefix", self.cluster());
-        format!("There is no verb logs. This shows the logs of all instances: {command}")
-    }
 }
 
 #[derive(Debug, Args)]
@@ -278,59 +284,4 @@ fn parse_timeline(text: &str) -> Result<u32, &'static str> {
 fn parse_duration(text: &str) -> Result<Duration, &'static str> {
     let with_unit = || text.parse::<SignedDuration>().ok()?.try_into().ok();
     text.parse().ok().map(Duration::from_secs).or_else(with_unit).ok_or("write a time such as 30s, 10m or 1h")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse(line: &str) -> Result<Cli, clap::Error> {
-        Cli::try_parse_from(line.split(' '))
-    }
-
-    #[test]
-    fn flags_stand_before_or_behind_the_verb() {
-        let cli = parse("pgherd -n prod status shop --as ann --timeout 1m30s --request-timeout 5").unwrap();
-        assert_eq!(cli.connection.to_arguments(), ["-n", "prod", "--as", "ann"]);
-        assert_eq!(cli.timeout, Some(Duration::from_secs(90)));
-        assert_eq!(cli.connection.request_timeout, Some(Duration::from_secs(5)));
-    }
-
-    #[test]
-    fn names_may_have_their_kind_and_the_verbs_of_other_plugins_are_understood() {
-        for line in
-            ["move pgc/shop pod/shop-1", "promote postgrescluster.pgherd.dev/shop shop-1", "switchover shop po/shop-1"]
-        {
-            let Some(Verb::Move { change, pod, .. }) = parse(&format!("pgherd {line}")).unwrap().verb else {
-                panic!("{line}")
-            };
-            assert_eq!((change.name.as_str(), pod.as_deref()), ("shop", Some("shop-1")));
-        }
-        assert!(parse("pgherd status pod/shop-1").is_err() && parse("pgherd status pgc/../x").is_err());
-        assert!(matches!(parse("pgherd list -A").unwrap().verb, Some(Verb::List { all_namespaces: true })));
-        let Some(Verb::Restart(words)) = parse("pgherd restart pgc/shop --now").unwrap().verb else {
-            panic!("no hint")
-        };
-        assert!(words.hint_at_restart().ends_with("kubectl annotate pgc shop pgherd.dev/restart=now"));
-    }
-
-    #[test]
-    fn wrong_calls_exit_with_2() {
-        for line in [
-            "status",
-            "status ../secrets",
-            "move shop --force",
-            "check",
-            "check shop -f shop.yaml",
-            "restore shop",
-            "take-over shop --reached 10:21 --from-context south",
-            "take-over shop --handover pgherd1-A --from-namespace south",
-            "--timeout=-1s",
-            "-o xml",
-            "restore shop --to latest --timeline 00000010",
-            "restore shop --to latest --timeline +0",
-        ] {
-            assert_eq!(parse(&format!("pgherd {line}")).unwrap_err().exit_code(), 2, "{line}");
-        }
-    }
 }

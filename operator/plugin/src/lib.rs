@@ -31,7 +31,14 @@ use self::{
 
 /// Runs the command line of this process, and returns its exit code.
 pub async fn run() -> i32 {
-    let cli = Cli::parse();
+    let cli = match Cli::try_parse() {
+        Ok(cli) => cli,
+        Err(error) => {
+            let words = std::env::args_os().map(|word| word.to_string_lossy().into_owned());
+            terminal::warn(&cli::find_hint(&error, words).unwrap_or_else(|| error.exit()));
+            return error.exit_code();
+        }
+    };
     let mut session = None;
     let outcome = tokio::select! {
         // The handlers are installed before the work begins.
@@ -84,21 +91,23 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
             psql::run(session.await?, &cluster.name, pod.as_deref(), arguments).await
         }
         Some(Verb::Backup(change)) => backup::run(session.await?, change).await,
-        Some(Verb::Move { change, pod: Some(pod), force: true }) => {
+        Some(Verb::Switchover { change, pod: Some(pod), force: true }) => {
             move_primary::force(session.await?, change, pod).await
         }
-        Some(Verb::Move { change, pod, .. }) => move_primary::run(session.await?, change, pod.as_deref()).await,
+        Some(Verb::Switchover { change, pod, .. }) => move_primary::run(session.await?, change, pod.as_deref()).await,
         Some(Verb::Rebuild { change, pod, delete_volumes }) => {
             rebuild::run(session.await?, change, pod, *delete_volumes).await
         }
         Some(Verb::Restore(call)) => restore::run(session.await?, call).await,
         Some(Verb::Dumps(call)) => verbs::dumps::run(session.await?, call).await,
         Some(Verb::Look(call)) => look::run(session.await?, call).await,
+        Some(Verb::Undo(call)) => look::run(session.await?, &call.to_look()?).await,
+        Some(Verb::Backups(cluster)) => verbs::backups::run(session.await?, &cluster.name).await,
+        Some(Verb::History(cluster)) => verbs::history::run(session.await?, &cluster.name).await,
+        Some(Verb::Restart(change)) => verbs::restart::run(session.await?, change).await,
         Some(Verb::TakeOver(call)) => take_over::run(session.await?, call).await,
         Some(Verb::List { all_namespaces }) => show::list(session.await?, cli.all_namespaces || *all_namespaces).await,
         Some(Verb::Version) => terminal::print(Cli::command().render_version().trim_end()).map(|()| error::DONE),
-        Some(Verb::Restart(words)) => Err(Error::WrongCall(words.hint_at_restart())),
-        Some(Verb::Logs(words)) => Err(Error::WrongCall(words.hint_at_logs())),
         Some(Verb::Completion) => completion::install(),
         Some(Verb::Complete { words }) => completion::complete(words).await,
     }

@@ -2,15 +2,18 @@
 
 mod annotation;
 pub(crate) mod backup;
+pub(crate) mod backups;
 pub(crate) mod check;
 pub(crate) mod completion;
 pub(crate) mod dumps;
 mod gitops;
+pub(crate) mod history;
 pub(crate) mod look;
 pub(crate) mod move_primary;
 pub(crate) mod psql;
 pub(crate) mod rebuild;
 pub(crate) mod report;
+pub(crate) mod restart;
 pub(crate) mod restore;
 pub(crate) mod show;
 pub(crate) mod take_over;

@@ -7,9 +7,11 @@ mod report;
 
 use pgherd_e2e::{
     Result,
-    cluster::Cluster,
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
+    store,
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -32,7 +34,10 @@ async fn every_verb_of_the_plugin_does_its_job() -> Result<()> {
         only_looks(&view).await?;
         report::has_no_secret(&cluster, &view).await?;
         moves_and_rebuilds(&cluster, &edit).await?;
+        restarts(&cluster, &edit).await?;
+        view.expect("history c", 0, "switchover  c-").await?;
         restores(&cluster, &edit).await?;
+        names_the_earlier_store(&cluster, &edit).await?;
 
         cluster.patch(json!({"spec": {"suspend": true}})).await?;
         edit.expect("move c --yes", 5, "is suspended").await?;
@@ -49,8 +54,12 @@ async fn only_looks(view: &Plugin) -> Result<()> {
     view.expect("-A", 0, "You may not list postgresclusters in all namespaces; here is e2e-plugin.").await?;
     view.expect("status nothing", 1, "not found").await?;
     view.expect("complete -- -n e2e-plugin move c c", 0, "c-0\nc-1\n:4").await?;
+    view.expect("complete -- sw", 0, "switchover\n:4").await?;
+    view.expect("complete -- check -f e", 0, ":0").await?;
+    view.expect("backups c", 0, "restorable").await?;
+    view.expect("logs cluster c", 2, "pgherd.dev/cluster=c ").await?;
     // A question would end with 2, since there is no terminal.
-    for line in ["psql c", "backup c", "move c"] {
+    for line in ["psql c", "backup c", "move c", "restart c"] {
         view.expect(line, 1, "You may not").await?;
     }
     Ok(())
@@ -72,6 +81,32 @@ async fn moves_and_rebuilds(cluster: &Cluster, edit: &Plugin) -> Result<()> {
     edit.expect(&format!("rebuild c {old} --delete-volumes --yes"), 2, "add --confirm c").await?;
     edit.expect(&format!("rebuild c {old} --yes"), 0, &format!("{old} streams")).await?;
     claim(identity().await? != before, || format!("{old} has its old data directory"))
+}
+
+async fn restarts(cluster: &Cluster, edit: &Plugin) -> Result<()> {
+    let before = cluster.pods().await?;
+    edit.expect("restart c", 2, "add --yes").await?;
+    edit.expect("restart c --yes", 0, "all instances of c have restarted").await?;
+    let after = cluster.pods().await?;
+    let is_new = after.iter().all(|pod| before.iter().all(|old| old.metadata.uid != pod.metadata.uid));
+    claim(after.len() == 2 && is_new, || "a pod has not restarted".to_owned())
+}
+
+async fn names_the_earlier_store(cluster: &Cluster, edit: &Plugin) -> Result<()> {
+    let target = psql(&cluster.namespace, &cluster.primary().await?, "app", NOW).await?;
+    let earliest = async || cluster.status().await.map(|status| status.backup?.earliest_time);
+    let before = earliest().await?;
+    cluster
+        .patch(json!({"spec": {"backup": {"objectStore": {"prefix": format!("{}/second", cluster.namespace)}}}}))
+        .await?;
+    until("a window in the second store", TIMEOUT, async || {
+        let now = earliest().await?;
+        Ok(if now > before { Polled::Done(()) } else { Polled::NotYet(format!("{now:?}")) })
+    })
+    .await?;
+    let place = format!("in the earlier store s3://{}/{}", store::BUCKET, cluster.namespace);
+    edit.expect("backups c", 0, &place).await?;
+    edit.expect(&format!("restore c --to {target} --into early --yes"), 5, &place).await
 }
 
 async fn restores(cluster: &Cluster, edit: &Plugin) -> Result<()> {

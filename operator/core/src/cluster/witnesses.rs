@@ -128,5 +128,5 @@ pub(super) fn explain_old_data(pod: &str, shortfall: &Shortfall, lacks_store: bo
 /// Says how a user promotes `pod` with what it has.
 pub(super) fn explain_force(pod: &str) -> String {
     let cluster = pod.rsplit_once('-').map_or(pod, |(cluster, _)| cluster);
-    format!("To accept the loss, run kubectl pgherd move {cluster} {pod} --force")
+    format!("To accept the loss, run kubectl pgherd switchover {cluster} {pod} --force")
 }

@@ -5,7 +5,7 @@ use clap::{Args, ValueEnum};
 use super::parse_cluster;
 use crate::entry_id::EntrySpan;
 
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(crate) struct Look {
     /// The cluster
     #[arg(value_parser = parse_cluster)]
@@ -19,20 +19,16 @@ pub(crate) struct Look {
     /// List a transaction that deletes or updates at least so many rows [default: 1000]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub min_rows: Option<u64>,
-    /// Undo this entry of the list, or the range FIRST..LAST, in the running cluster; "last" is the newest entry
-    #[arg(long, value_name = "ID", value_parser = parse_before, conflicts_with_all = ["dropped", "before", "at", "take", "from", "end"])]
+    // The next five flags are those of the verb `undo`. They were released here first.
+    #[arg(long, hide = true, value_name = "ID", value_parser = parse_before, conflicts_with_all = ["dropped", "before", "at", "take", "from", "end"])]
     pub undo: Option<Before>,
-    /// Let --undo also revert columns of rows that were written since, and remove rows that the accident added
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub merge: bool,
-    /// Let --undo also undo the neighbours that it shows, which are other transactions from about the same time
-    #[arg(long, value_name = "WHICH")]
+    #[arg(long, hide = true, value_name = "WHICH")]
     pub neighbours: Option<Inclusion>,
-    /// Take back the last undo of this id, with the rows that it has saved
-    #[arg(long, value_name = "ID", conflicts_with_all = ["dropped", "undo", "before", "at", "take", "from", "end"])]
+    #[arg(long, hide = true, value_name = "ID", conflicts_with_all = ["dropped", "undo", "before", "at", "take", "from", "end"])]
     pub take_back: Option<EntrySpan>,
-    /// Only show what --undo would do. This restores the copy too
-    #[arg(long)]
+    #[arg(long, hide = true)]
     pub dry_run: bool,
     /// Open psql in a copy from right before this entry of the list; "last" is the newest entry
     #[arg(long, value_name = "ID", value_parser = parse_before, conflicts_with = "at")]
@@ -75,6 +71,6 @@ pub(crate) enum Inclusion {
     All,
 }
 
-fn parse_before(text: &str) -> Result<Before, &'static str> {
+pub(super) fn parse_before(text: &str) -> Result<Before, &'static str> {
     if text == "last" { Ok(Before::LastEntry) } else { text.parse().map(Before::Entry) }
 }

@@ -22,7 +22,7 @@ const BLOCKED: [Reason; 5] = [
     Reason::OldData,
 ];
 /// The commands that fail or are refused while no instance is the primary.
-const NEED_PRIMARY: [&str; 3] = ["pgherd rebuild", "pgherd move", "pgherd backup"];
+const NEED_PRIMARY: [&str; 3] = ["pgherd rebuild", "pgherd switchover", "pgherd backup"];
 
 /// Such a command is not advised during an outage.
 const PRIMARY_FIRST: &str = "bring the primary back first, and then ask again: `kubectl pgherd explain CLUSTER`";

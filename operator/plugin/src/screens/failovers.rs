@@ -10,15 +10,19 @@ use crate::{json::Fields, time};
 
 const DAY: i64 = 86_400;
 const STAGES: [(&str, &str); 4] =
-    [("noticed", "detectMs"), ("asked", "sealMs"), ("promoted", "promoteMs"), ("routed", "routeMs")];
+    [("detected", "detectMs"), ("sealed", "sealMs"), ("promoted", "promoteMs"), ("routed", "routeMs")];
+
+/// The newest comes first.
+pub(crate) fn list_all(cluster: &Value) -> impl Iterator<Item = &Value> {
+    [cluster.at("status.lastFailover")].into_iter().chain(cluster.items("status.earlierFailovers"))
+}
 
 /// Those of the last 24 hours, the newest first.
 fn find_recent<'a>(cluster: &'a Value, style: &Style) -> Vec<&'a Value> {
-    let all = [cluster.at("status.lastFailover")].into_iter().chain(cluster.items("status.earlierFailovers"));
-    all.filter(|failover| failover.time("at").is_some_and(|at| time::age(at, &style.now) < DAY)).collect()
+    list_all(cluster).filter(|failover| failover.time("at").is_some_and(|at| time::age(at, &style.now) < DAY)).collect()
 }
 
-fn is_planned(cluster: &Value, failover: &Value) -> bool {
+pub(crate) fn is_planned(cluster: &Value, failover: &Value) -> bool {
     // Older operators tell it only by the reason.
     let reasons = ["switchover requested", cluster.text("status.switchover.reason")];
     failover["planned"].as_bool().unwrap_or_else(|| reasons.contains(&failover.text("reason")))
@@ -30,8 +34,7 @@ pub(super) fn summarise(cluster: &Value, style: &Style) -> Option<String> {
     unplanned.retain(|failover| !is_planned(cluster, failover));
     let newest = unplanned.first()?;
     let at = time::minute(newest.time("at")?, &style.now);
-    let mut parts = vec![format!("{at} {}", describe_move(newest))];
-    parts.extend(describe_outage(newest).into_iter().chain(describe_loss(newest)));
+    let mut parts = vec![format!("{at} {}", describe_effect(newest))];
     parts.extend((unplanned.len() > 1).then(|| format!("{} failovers in 24 h", unplanned.len())));
     Some(parts.join(", "))
 }
@@ -41,9 +44,8 @@ pub(super) fn draw(cluster: &Value, style: &Style) -> Vec<String> {
     let mut lines = Vec::new();
     for failover in find_recent(cluster, style) {
         let at = failover.time("at").map(|at| time::second(at, &style.now)).unwrap_or_default();
-        let (moved, reason) = (describe_move(failover), failover.text("reason"));
-        let cause = failover.given("cause").map(|cause| format!(" ({cause})")).unwrap_or_default();
-        lines.extend(wrap(&format!("{at} {moved}: {reason}{cause}"), "", "  ", style.width));
+        let (moved, cause) = (describe_move(failover), describe_cause(failover));
+        lines.extend(wrap(&format!("{at} {moved}: {cause}"), "", "  ", style.width));
         if let Some(outage) = describe_outage(failover).filter(|_| !is_planned(cluster, failover)) {
             let stage = |(name, field)| Some(format!("{name} {}", seconds(failover.number(field)?)));
             let stages: Option<Vec<String>> = STAGES.into_iter().map(stage).collect();
@@ -64,6 +66,21 @@ pub(crate) fn draw_election(cluster: &Value, style: &Style) -> Vec<String> {
     let answered = answered.map(|one| format!("{}  at {}  {}", one.text("pod"), one.text("lsn"), one.text("why")));
     let missing = cluster.items("status.election.missing").iter().filter_map(Value::as_str);
     answered.chain(missing.map(|pod| format!("{pod}  has not answered"))).flat_map(|line| style.indent(&line)).collect()
+}
+
+/// One failover in a sentence.
+pub(crate) fn describe(failover: &Value) -> String {
+    format!("{}: {}", describe_effect(failover), describe_cause(failover))
+}
+
+fn describe_effect(failover: &Value) -> String {
+    let parts = [Some(describe_move(failover)), describe_outage(failover), describe_loss(failover)];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn describe_cause(failover: &Value) -> String {
+    let cause = failover.given("cause").map(|cause| format!(" ({cause})")).unwrap_or_default();
+    format!("{}{cause}", failover.text("reason"))
 }
 
 fn describe_move(failover: &Value) -> String {

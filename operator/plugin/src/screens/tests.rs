@@ -139,13 +139,13 @@ fn a_spec_that_stays_unread_shows_that_the_operator_is_away() {
 #[test]
 fn a_blocked_failover_offers_the_instance_that_is_furthest_ahead() {
     let blocked = set(outage("FailingOver", 3), "FailoverBlocked=True QuorumMissing", 1, "Missing: old-0");
-    assert!(draw(explain, &blocked).contains(&"      kubectl pgherd move old POD --force -n prod".into()));
+    assert!(draw(explain, &blocked).contains(&"      kubectl pgherd switchover old POD --force -n prod".into()));
     let election = json!({"answered": [{"pod": "old-1", "lsn": "0/80000A0"}], "missing": ["old-0"]});
     let blocked = with(blocked, json!({"election": election, "lastFailover": null, "readyInstances": "0/2"}));
     assert_eq!(draw(status, &blocked)[0], "old TAKES NO WRITES since 02:59 (3 s), 0/2 ready. Needs you.");
     let lines = draw(explain, &blocked);
     assert_eq!(lines[2..4], ["  old-1  at 0/80000A0", "  old-0  has not answered"]);
-    assert_eq!(lines.last().unwrap(), "      kubectl pgherd move old old-1 --force -n prod");
+    assert_eq!(lines.last().unwrap(), "      kubectl pgherd switchover old old-1 --force -n prod");
 }
 
 #[test]

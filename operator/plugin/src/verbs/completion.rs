@@ -26,6 +26,9 @@ const SCRIPT: (&str, &str) = match cfg!(windows) {
 };
 /// The last line, which tells the shell to offer no file names.
 const NO_FILES: &str = ":4";
+/// The last line that lets the shell offer them.
+const FILES: &str = ":0";
+const FILE_FLAGS: [&str; 4] = ["-f", "--filename", "--file", "--kubeconfig"];
 
 pub(crate) fn install() -> Result<i32> {
     let program = env::current_exe().map_err(|error| Error::Io("find this program".to_owned(), error))?;
@@ -53,6 +56,9 @@ fn find_own_folder(program: &Path, mut folders: impl Iterator<Item = PathBuf>) -
 /// Prints the choices for the last word.
 pub(crate) async fn complete(words: &[String]) -> Result<i32> {
     let (begun, before) = words.split_last().map_or(("", words), |(last, before)| (last.as_str(), before));
+    if before.last().is_some_and(|flag| FILE_FLAGS.contains(&flag.as_str())) {
+        return terminal::print(FILES).map(|()| DONE);
+    }
     // An error would garble the line that is being typed.
     let mut choices = list_choices(before, begun).await.unwrap_or_default();
     choices.retain(|choice| choice.starts_with(begun));
@@ -68,7 +74,12 @@ async fn list_choices(before: &[String], begun: &str) -> Option<Vec<String>> {
     let verb = typed.subcommand_name().and_then(|name| root.find_subcommand(name));
     let mut flags = verb.unwrap_or(&root).get_arguments().filter(|argument| !argument.is_positional());
     if begun.starts_with('-') {
-        return Some(flags.filter_map(|flag| Some(format!("--{}", flag.get_long()?))).collect());
+        return Some(
+            flags
+                .filter(|flag| !flag.is_hide_set())
+                .filter_map(|flag| Some(format!("--{}", flag.get_long()?)))
+                .collect(),
+        );
     }
     let last = before.last().map_or("", String::as_str);
     let open = flags.find(|flag| {

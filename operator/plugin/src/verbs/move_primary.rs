@@ -1,4 +1,4 @@
-//! `move`: a switchover, or with `--force` a promotion while the failover is blocked.
+//! `switchover`: a planned change of the primary, or with `--force` a promotion while the failover is blocked.
 
 use pgherd_crds::{
     names::keys,

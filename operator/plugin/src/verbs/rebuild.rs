@@ -30,7 +30,7 @@ pub(crate) async fn run(session: &Session, change: &Change, pod: &str, delete_vo
     let cluster = session.api.get(CLUSTERS, &change.name).await?;
     require_instance(&cluster, pod)?;
     if cluster.text("status.primary") == pod {
-        let command = session.style().command(&format!("kubectl pgherd move {}", change.name));
+        let command = session.style().command(&format!("kubectl pgherd switchover {}", change.name));
         return Err(Error::Refused(format!("{pod} is the primary. Make a switchover first: {command}")));
     }
     let is_silent = SILENT.contains(&cluster.member(pod).text("phase"));

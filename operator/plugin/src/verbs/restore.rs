@@ -8,7 +8,10 @@ use jiff::{Timestamp, Zoned, tz::TimeZone};
 use pgherd_crds::v1alpha1::conditions::{ARCHIVING, PRIMARY_AVAILABLE};
 use serde_json::Value;
 
-use super::require_store;
+use super::{
+    backups::{find_other_place, list_backups},
+    require_store,
+};
 use crate::{
     api::CLUSTERS,
     cli::Restore,
@@ -31,7 +34,12 @@ pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
     if call.to.trim().eq_ignore_ascii_case("now") {
         require_newest_commits(&cluster)?;
     }
-    let introduction = introduce(&cluster, goal, &now)?;
+    let introduction = match introduce(&cluster, goal, &now) {
+        Err(Error::Refused(why)) => {
+            return Err(Error::Refused(why + &name_earlier_store(session, &cluster, goal).await?));
+        }
+        outcome => outcome?,
+    };
     if !change.dry_run {
         introduction.iter().try_for_each(|line| session.say(line))?;
     }
@@ -58,6 +66,24 @@ pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
         "2" => in_place::run(session, change, &cluster, goal).await,
         _ => Err(terminal::declined()),
     }
+}
+
+/// A further sentence for a refusal, if a backup from before the target is in a store that the cluster has left.
+async fn name_earlier_store(session: &Session, cluster: &Value, goal: Goal) -> Result<String> {
+    let backups = match list_backups(session, cluster.name()).await {
+        // The refusal holds without this hint.
+        Err(Error::Forbidden(_)) => Vec::new(),
+        outcome => outcome?,
+    };
+    let is_early = |at| goal.time.is_none_or(|target| at <= target);
+    let mut early = backups
+        .iter()
+        .rev()
+        .filter(|it| it.at("status.restorable") == true && it.time("status.completedAt").is_some_and(is_early));
+    let found = early.find_map(|backup| Some((backup.name(), find_other_place(cluster, backup)?)));
+    Ok(found.map_or_else(String::new, |(name, place)| {
+        format!(" The older Backup {name} is in the earlier store {place}. Name that store in spec.bootstrap.recovery of a new cluster.")
+    }))
 }
 
 /// The operator has a primary archive its newest WAL before a restore. Without that, the archive may end long before now.

@@ -93,7 +93,7 @@ fn a_volume_that_is_not_mounted_comes_before_the_outage_and_a_forced_failover_co
     assert!(lines[0] == "~ FailedMount" && lines[2].ends_with("kubectl describe pod old-0 -n prod"), "{lines:#?}");
     let [.., loss, force] = &lines[..] else { panic!("{lines:#?}") };
     assert_eq!(loss, "Last resort, which LOSES the commits that only the missing instances have:");
-    assert!(force.ends_with("kubectl pgherd move old old-1 --force -n prod"), "{force}");
+    assert!(force.ends_with("kubectl pgherd switchover old old-1 --force -n prod"), "{force}");
 }
 
 #[test]

@@ -52,7 +52,7 @@ fn nobody_is_advised_to_rebuild_the_primary_while_it_has_the_role() {
     assert!(
         advice(&troubled("DataIntact=False ReplicaDamaged", "old-1: pages")).ends_with("rebuild old old-1 -n prod")
     );
-    let both = "kubectl pgherd move old -n prod; kubectl pgherd rebuild old old-0 -n prod";
+    let both = "kubectl pgherd switchover old -n prod; kubectl pgherd rebuild old old-0 -n prod";
     assert!(advice(&troubled("DataIntact=False PrimaryDamaged", "old-0: pages")).ends_with(both));
     let failed = |pod| advice(&set(cluster(), "Stalled=True InstanceFailed", 5, &format!("{pod}: it can't start")));
     assert!(failed("old-1").contains("rebuild") && !failed("old-0").contains("rebuild"));
@@ -78,7 +78,7 @@ fn all_is_not_well_without_backups_and_only_a_broken_schedule_changes_the_exit_c
 #[test]
 fn advice_that_offers_to_wait_keeps_its_command() {
     assert!(advice(&troubled("BackupHealthy=False FirstBackupPending", "")).ends_with("pgherd backup old -n prod"));
-    assert!(advice(&troubled("InstancesCurrent=False UpdatePending", "")).ends_with("pgherd move old -n prod"));
+    assert!(advice(&troubled("InstancesCurrent=False UpdatePending", "")).ends_with("pgherd switchover old -n prod"));
 }
 
 #[test]

@@ -82,11 +82,12 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value) -> Resu
     } else {
         terminal::print(&render::build_table(&shown, &now).join("\n"))?;
         session.say(&format!("The list goes {}.", render::describe_times(&list.covered, &now)))?;
-        let command = |flags: &str| session.style().command(&format!("kubectl pgherd look {} {flags}", call.name));
+        let command =
+            |verb: &str, flags: &str| session.style().command(&format!("kubectl pgherd {verb} {} {flags}", call.name));
         let since = call.since.as_ref().map(|_| format!(" --since {}", list.covered.text("from"))).unwrap_or_default();
         let min_rows = call.min_rows.map(|rows| format!(" --min-rows {rows}")).unwrap_or_default();
-        session.say(&format!("To undo an entry: {}", command(&format!("--undo ID{since}{min_rows}"))))?;
-        session.say(&format!("To see the data from right before it: {}", command("--before ID")))?;
+        session.say(&format!("To undo an entry: {}", command("undo", &format!("ID{since}{min_rows}"))))?;
+        session.say(&format!("To see the data from right before it: {}", command("look", "--before ID")))?;
     }
     if min_rows > 1 && !session.wants_json {
         let rows = count_rows(min_rows.try_into().unwrap_or(i64::MAX));
@@ -119,7 +120,7 @@ fn find_min_rows(call: &Look) -> u64 {
 
 pub(crate) fn refuse_old_instances(session: &Session, cluster: &Value, needed: &str) -> Error {
     let name = cluster.name();
-    let restart = session.style().command(&format!("kubectl annotate pgc {name} pgherd.dev/restart=now"));
+    let restart = session.style().command(&format!("kubectl pgherd restart {name}"));
     Error::Refused(format!(
         "{name} runs a pgherd before {needed}. Upgrade the operator, and restart the instances: {restart}"
     ))

@@ -87,7 +87,7 @@ pub(super) fn finish(
     let mut notes = vec![format!("This covers only {}.", describe_transactions(&accident.list_transactions()))];
     notes.extend(undo.notes.iter().cloned());
     if !call.dry_run {
-        notes.extend(describe_way_back(undo, outcome, &commands.build(&format!("--take-back {id}"))));
+        notes.extend(describe_way_back(undo, outcome, &commands.build("undo", &format!("{id} --take-back"))));
     }
     describe_outcome(id, database, outcome, &notes, call.dry_run).iter().try_for_each(|line| session.say(line))?;
     let has_similar = accident.neighbours.iter().any(|group| group.is_similar);
@@ -102,7 +102,7 @@ pub(super) fn finish(
         session.say(&format!("To repair these rows too: {}", commands.repeat(call.neighbours, true)))?;
         session.say(MERGE_WARNING)?;
     } else if code == PARTLY_UNDONE {
-        let command = commands.build(&format!("--before {}", accident.start));
+        let command = commands.build("look", &format!("--before {}", accident.start));
         session.say(&format!("To see the data from before the accident: {command}"))?;
     }
     Ok(code)

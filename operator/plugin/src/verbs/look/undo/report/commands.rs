@@ -15,8 +15,8 @@ pub(super) struct Commands<'a> {
 }
 
 impl Commands<'_> {
-    pub(super) fn build(&self, flags: &str) -> String {
-        self.session.style().command(&format!("kubectl pgherd look {} {flags}", self.call.name))
+    pub(super) fn build(&self, verb: &str, flags: &str) -> String {
+        self.session.style().command(&format!("kubectl pgherd {verb} {} {flags}", self.call.name))
     }
 
     pub(super) fn repeat(&self, neighbours: Option<Inclusion>, merges: bool) -> String {
@@ -27,7 +27,7 @@ impl Commands<'_> {
             Some(Inclusion::Similar) => " --neighbours similar",
             Some(Inclusion::All) => " --neighbours all",
         };
-        self.build(&format!("--undo {}{since}{min_rows}{neighbours}{}", self.id, if merges { " --merge" } else { "" }))
+        self.build("undo", &format!("{}{since}{min_rows}{neighbours}{}", self.id, if merges { " --merge" } else { "" }))
     }
 
     /// For the neighbours that look like a part of the accident, or for the others.
@@ -37,7 +37,7 @@ impl Commands<'_> {
             (None | Some(Inclusion::Similar), false) => {
                 format!("If all of them belong to the accident: {}", self.repeat(Some(Inclusion::All), self.call.merge))
             }
-            _ => "To undo one of them, give its own id to --undo.".to_owned(),
+            _ => "To undo one of them, give its own id.".to_owned(),
         }
     }
 

@@ -1,0 +1,103 @@
+//! The command line means what the help says, and what it meant in each release.
+
+use clap::CommandFactory;
+
+use super::*;
+
+fn parse(line: &str) -> Result<Cli, clap::Error> {
+    Cli::try_parse_from(line.split(' '))
+}
+
+#[test]
+fn flags_stand_before_or_behind_the_verb() {
+    let cli = parse("pgherd -n prod status shop --as ann --timeout 1m30s --request-timeout 5").unwrap();
+    assert_eq!(cli.connection.to_arguments(), ["-n", "prod", "--as", "ann"]);
+    assert_eq!(cli.timeout, Some(Duration::from_secs(90)));
+    assert_eq!(cli.connection.request_timeout, Some(Duration::from_secs(5)));
+}
+
+#[test]
+fn names_may_have_their_kind_and_the_verbs_of_other_plugins_are_understood() {
+    for line in
+        ["move pgc/shop pod/shop-1", "promote postgrescluster.pgherd.dev/shop shop-1", "switchover shop po/shop-1"]
+    {
+        let Some(Verb::Switchover { change, pod, .. }) = parse(&format!("pgherd {line}")).unwrap().verb else {
+            panic!("{line}")
+        };
+        assert_eq!((change.name.as_str(), pod.as_deref()), ("shop", Some("shop-1")));
+    }
+    assert!(parse("pgherd status pod/shop-1").is_err() && parse("pgherd status pgc/../x").is_err());
+    assert!(matches!(parse("pgherd list -A").unwrap().verb, Some(Verb::List { all_namespaces: true })));
+}
+
+#[test]
+fn wrong_calls_exit_with_2() {
+    for line in [
+        "status",
+        "status ../secrets",
+        "move shop --force",
+        "check",
+        "check shop -f shop.yaml",
+        "restore shop",
+        "take-over shop --reached 10:21 --from-context south",
+        "take-over shop --handover pgherd1-A --from-namespace south",
+        "--timeout=-1s",
+        "-o xml",
+        "restore shop --to latest --timeline 00000010",
+        "restore shop --to latest --timeline +0",
+    ] {
+        assert_eq!(parse(&format!("pgherd {line}")).unwrap_err().exit_code(), 2, "{line}");
+    }
+}
+
+/// What the line asks for. An undo is a kind of look.
+fn read_request(line: &str) -> String {
+    match parse(&format!("pgherd {line}")).unwrap().verb.unwrap() {
+        Verb::Undo(call) => format!("{:?}", Verb::Look(call.to_look().unwrap())),
+        verb => format!("{verb:?}"),
+    }
+}
+
+#[test]
+fn each_old_name_asks_for_the_same_as_its_new_one() {
+    for (old, new) in [
+        ("move shop --yes", "switchover shop --yes"),
+        ("promote shop shop-1 --force --confirm shop", "switchover shop shop-1 --force --confirm shop"),
+        ("get -A", "list -A"),
+        ("ls", "list"),
+        ("look shop --since 7d", "undo shop --since 7d"),
+        ("look shop --undo last --dry-run", "undo shop last --dry-run"),
+        (
+            "look shop --undo 1:0/8..1:0/10 --merge --neighbours all --min-rows 5 -y",
+            "undo shop 1:0/8..1:0/10 --merge --neighbours all --min-rows 5 -y",
+        ),
+        ("look shop --take-back 1:0/8 -y", "undo shop 1:0/8 --take-back -y"),
+    ] {
+        assert_eq!(read_request(old), read_request(new));
+    }
+}
+
+#[test]
+fn the_help_of_each_verb_has_an_example_that_can_be_typed() {
+    for verb in Cli::command().get_subcommands().filter(|verb| !verb.is_hide_set()) {
+        let help = verb.get_after_help().unwrap_or_else(|| panic!("{verb} has no example")).to_string();
+        assert!(help.contains(&format!("kubectl pgherd {verb}")), "{help}");
+        for example in help.lines().skip(1) {
+            parse(example.trim_start_matches("  kubectl ")).unwrap();
+        }
+    }
+}
+
+#[test]
+fn the_verb_of_another_tool_gets_a_hint_for_the_cluster_that_was_named() {
+    let hint = |line: &str| find_hint(&parse(line).unwrap_err(), line.split(' ').map(String::from));
+    for (line, words) in [
+        ("pgherd logs cluster shop", "pgherd.dev/cluster=shop -c postgres"),
+        ("pgherd -n prod log pgc/shop -f", "pgherd.dev/cluster=shop -c postgres --prefix -n prod"),
+        ("pgherd hibernate on -n prod shop", "kubectl scale pgc shop --replicas=0 -n prod"),
+        ("pgherd reinit", "kubectl pgherd rebuild CLUSTER POD"),
+    ] {
+        assert!(hint(line).unwrap().contains(words), "{line}: {:?}", hint(line));
+    }
+    assert_eq!(hint("pgherd staus shop"), None, "clap suggests the similar verb");
+}
