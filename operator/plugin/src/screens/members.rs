@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::layout::{size, table};
 use crate::{json::Fields, time};
 
-/// A volume is mentioned from this many percent on.
+/// A volume is called full from this many percent on.
 const FULL: i64 = 90;
 
 /// Also those that should exist and have no pod.
@@ -21,11 +21,20 @@ pub(super) fn draw(cluster: &Value, width: Option<usize>) -> Vec<String> {
             phase => phase,
         };
         let volumes = [("volume", "disk"), ("walVolume", "WAL disk")].into_iter().filter_map(|(field, name)| {
-            member[field].number("usedPercent").filter(|used| *used >= FULL).map(|used| format!("{name} {used}% full"))
+            let used = member[field].number("usedPercent")?;
+            Some((used >= FULL, format!("{name} {used}% {}", if used >= FULL { "full" } else { "used" })))
         });
+        // The end of a line may be cut, so a volume with room comes last.
+        let (full, with_room): (Vec<_>, Vec<_>) = volumes.partition(|(is_full, _)| *is_full);
+        let [full, with_room] = [full, with_room].map(|volumes| volumes.into_iter().map(|(_, text)| text));
         let damage = member.number("checksumFailures").map(|count| format!("{count} CHECKSUM FAILURE(S)"));
-        let notes: Vec<String> =
-            damage.into_iter().chain(describe_lag(member)).chain(volumes).chain(describe_work(member)).collect();
+        let notes: Vec<String> = damage
+            .into_iter()
+            .chain(describe_lag(member))
+            .chain(full)
+            .chain(describe_work(member))
+            .chain(with_room)
+            .collect();
         vec![format!("  {pod}"), state.to_owned(), member.text("node").to_owned(), notes.join(", ")]
     };
     table(&list_pods(cluster).into_iter().map(row).collect::<Vec<_>>(), width)

@@ -29,6 +29,8 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
     }
     lines.extend(members::draw(cluster, style.width));
     for (label, fact) in [
+        ("PostgreSQL", describe_server(cluster)),
+        ("last backup", describe_last_backup(cluster, &style.now)),
         ("reached", describe_progress(cluster, &style.now).filter(|_| is_standby(cluster))),
         ("restorable", describe_window(cluster, style).filter(|_| !is_standby(cluster))),
         ("mirror", describe_mirror(cluster, style)),
@@ -83,6 +85,17 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
 pub(crate) fn describe_progress(cluster: &Value, now: &Zoned) -> Option<String> {
     let reached = cluster.time("status.standby.reachedTime")?;
     Some(format!("all commits up to {} ({} ago)", time::second(reached, now), time::span(time::age(reached, now))))
+}
+
+fn describe_server(cluster: &Value) -> Option<String> {
+    let mode = cluster.given("status.synchronous.mode").or(cluster.given("status.effective.synchronousMode"));
+    let mode = mode.map(|mode| format!(", synchronous mode {mode}")).unwrap_or_default();
+    Some(format!("{}{mode}", cluster.given("status.version")?))
+}
+
+fn describe_last_backup(cluster: &Value, now: &Zoned) -> Option<String> {
+    let age = time::span(time::age(cluster.time("status.lastBackup.completedAt")?, now));
+    Some(format!("{}, {age} ago", cluster.text("status.lastBackup.name")))
 }
 
 fn is_retired(cluster: &Value) -> bool {

@@ -75,6 +75,8 @@ fn objects_of_older_operators_are_understood() {
         "old takes writes, 2/2 ready. All is well.",
         "  old-0  primary  kn3",
         "  old-1  replica  kn1",
+        "PostgreSQL  17.12, synchronous mode Required",
+        "last backup incr, 15 min ago",
         "restorable  02:44:16 to 02:44:32",
     ];
     assert_eq!(draw(status, &cluster()), expected);
@@ -151,7 +153,7 @@ fn a_blocked_failover_offers_the_instance_that_is_furthest_ahead() {
 #[test]
 fn both_ends_of_the_window_can_be_typed() {
     let window = json!({"earliestTime": "2026-12-18T01:01:14.5Z", "latestTime": "2026-12-18T01:09:59Z"});
-    assert_eq!(draw(status, &with(cluster(), json!({"backup": window})))[3], "restorable  02:02 to 02:09");
+    assert_eq!(draw(status, &with(cluster(), json!({"backup": window})))[5], "restorable  02:02 to 02:09");
 }
 
 #[test]
@@ -178,8 +180,12 @@ fn a_stopped_cluster_says_how_to_wake_it() {
     let stopped = set(cluster(), "PrimaryAvailable=False Hibernated", 11, "");
     let mut stopped = with(stopped, json!({"members": [], "backup": null, "hibernatedInstances": 2}));
     stopped["spec"]["instances"] = json!(0);
-    let expected =
-        ["old is stopped on purpose since 02:59 (11 s).", "next        kubectl scale pgc old --replicas=2 -n prod"];
+    let expected = [
+        "old is stopped on purpose since 02:59 (11 s).",
+        "PostgreSQL  17.12, synchronous mode Required",
+        "last backup incr, 15 min ago",
+        "next        kubectl scale pgc old --replicas=2 -n prod",
+    ];
     assert_eq!(draw(status, &stopped), expected);
     assert_eq!(judge(&set(stopped, "ChangesProceed=False RolloutWaiting", 9_000, "")), "0");
 }
@@ -188,7 +194,7 @@ fn a_stopped_cluster_says_how_to_wake_it() {
 fn a_standby_is_well_without_a_primary_and_shows_how_far_it_is() {
     let lines = draw(status, &standby());
     assert_eq!(lines[0], "old is a standby, 2/2 ready. It follows its source.");
-    assert_eq!(lines[3..], ["reached     all commits up to 02:59:20 (40 s ago)"]);
+    assert_eq!(lines[5..], ["reached     all commits up to 02:59:20 (40 s ago)"]);
     assert_eq!(judge(&standby()), "0");
     assert_eq!(judge(&set(standby(), "Standby=False SourceUnreadable", 5, "why")), "3 !SourceUnreadable");
 }
@@ -211,7 +217,7 @@ fn an_instance_shows_its_progress_and_a_full_disk() {
     let lines = draw(status, &with(cluster(), json!({"members": [member]})));
     assert_eq!(
         lines[1..3],
-        ["  old-0  no pod", "  old-1  Cloning  kn1  disk 91% full, 40%, 3 min left, copying old-0"]
+        ["  old-0  no pod", "  old-1  Cloning  kn1  disk 91% full, 40%, 3 min left, copying old-0, WAL dis..."]
     );
 }
 
@@ -256,5 +262,9 @@ fn the_list_begins_with_the_worst_and_colours_it() {
         "cluster": "old", "namespace": null, "primary": "old-0", "state": "noWrites", "needsYou": false, "troubles": [trouble],
         "hints": [],
     });
-    assert_eq!(summary(&diagnoses[0], &style(None)), expected);
+    let found = summary(&diagnoses[0], &style(None));
+    for (field, value) in expected.as_object().unwrap() {
+        assert_eq!(found.get(field), Some(value), "{field}");
+    }
+    assert_eq!((&found["version"], &found["instances"][0]["pod"]), (&json!("17.12"), &json!("old-0")));
 }

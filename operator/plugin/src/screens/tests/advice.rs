@@ -65,7 +65,7 @@ fn the_wait_for_a_former_primary_leads_to_the_missing_pod_and_offers_to_promote_
         waiting = set(waiting, condition, 200, message);
     }
     let said = advise(&waiting);
-    assert!(said.contains("describe pod old-0") && said.contains("move old old-1 --force"), "{said}");
+    assert!(said.contains("describe pod old-0") && said.contains("switchover old old-1 --force"), "{said}");
 }
 
 /// A cluster with an object store whose failover is blocked, and whose instances are in these phases.
@@ -100,7 +100,7 @@ fn a_volume_that_is_not_mounted_comes_before_the_outage_and_a_forced_failover_co
 fn old_data_leads_to_a_restore_before_the_loss_if_there_is_an_archive() {
     let mut old = blocked("OldData", ["Sealed", "Sealed"], &json!([{"pod": "old-1"}]));
     let said = advise(&old);
-    let [restore, force] = ["restore old --to latest", "move old old-1 --force"].map(|words| said.find(words));
+    let [restore, force] = ["restore old --to latest", "switchover old old-1 --force"].map(|words| said.find(words));
     assert!(restore.is_some() && restore < force, "{said}");
     old["spec"]["backup"] = json!({});
     assert!(!advise(&old).contains("restore"));

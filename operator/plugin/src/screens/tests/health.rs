@@ -93,9 +93,9 @@ fn hints_come_with_advice_and_leave_the_verdict_alone() {
     let killed = |age| with_replica(unrequested.clone(), &json!({"lastKill": {"at": ago(age), "message": "killed"}}));
     let lines = draw(status, &killed(60));
     assert!(lines[0].ends_with("All is well.") && judge(&killed(60)) == "0");
-    assert_eq!(lines[4..], ["hint        old-1: killed", "hint        no cpu"]);
+    assert_eq!(lines[6..], ["hint        old-1: killed", "hint        no cpu"]);
     assert!(draw(explain, &killed(60)).concat().contains("lower work_mem"));
-    assert_eq!(draw(status, &killed(90_000))[4..], ["hint        no cpu"]);
+    assert_eq!(draw(status, &killed(90_000))[6..], ["hint        no cpu"]);
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn a_status_that_may_be_out_of_date_does_not_say_that_all_is_well() {
 #[test]
 fn a_kill_by_the_supervisor_is_a_hint() {
     let fenced = with_replica(cluster(), &json!({"lastFence": {"at": ago(60), "message": "killed"}}));
-    assert_eq!(draw(status, &fenced)[4..], ["hint        old-1: killed"]);
+    assert_eq!(draw(status, &fenced)[6..], ["hint        old-1: killed"]);
     assert!(draw(explain, &fenced).concat().contains("LeaseNotRenewed"));
 }
 
