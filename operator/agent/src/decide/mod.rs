@@ -230,7 +230,7 @@ pub fn decide_local(input: &LocalInput<'_>) -> LocalStep {
         return step;
     }
     match &input.register.holder {
-        None => LocalStep::Wait("the cluster has no primary yet".to_owned()),
+        None => LocalStep::Wait("waiting until the operator has chosen the first primary".to_owned()),
         Some(holder) if holder.pod == input.pod && holder.pod_uid == input.pod_uid => decide_holder(input, holder),
         Some(holder) if holder.pod == input.pod => {
             decide_waiting(input, "another pod of this name holds the primary role")

@@ -55,7 +55,7 @@ async fn a_restarted_primary_lets_nobody_in_until_its_voter_has_what_waited_for_
     nix::sys::signal::kill(postmaster, nix::sys::signal::Signal::SIGKILL).unwrap();
     assert!(commit.await.unwrap().is_err());
 
-    let closed = wait_for(&first, "closed", |status| status.message.contains("missing: c-1 (not connected)")).await;
+    let closed = wait_for(&first, "closed", |status| status.message.contains("waiting for c-1 (not connected)")).await;
     assert!(closed.phase == Phase::Starting && !closed.admits_clients, "{closed:?}");
     wait_for(&first, "running", |status| status.is_primary && !status.admits_clients).await;
     let refused = connect_as_app(&first).await.err().unwrap();
@@ -146,7 +146,7 @@ async fn a_promoted_primary_without_voters_stays_closed_and_says_so() {
         });
     });
     let closed = wait_for(&second, "promoted and closed", |status| {
-        status.is_primary && status.message.contains("there are no such voters")
+        status.is_primary && status.message.contains("waiting until a replica follows")
     })
     .await;
     assert!(closed.phase == Phase::Promoting && !closed.admits_clients, "{closed:?}");

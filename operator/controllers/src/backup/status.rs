@@ -153,7 +153,7 @@ fn set_running(status: &mut BackupStatus, source_pod: &str, trouble: Option<&str
     }
     status.source_pod = Some(source_pod.to_owned());
     status.error = trouble.map(str::to_owned);
-    let reading = format!("reads {source_pod}");
+    let reading = format!("the backup is reading from {source_pod}");
     let (reason, message) =
         trouble.map_or((Reason::Running, reading.as_str()), |trouble| (Reason::JobNotStarting, trouble));
     // What the process itself reports is further than what the Job's object shows.

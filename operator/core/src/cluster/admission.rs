@@ -11,7 +11,7 @@ use crate::{
 
 /// What is still waited for, for people.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("clients are let in once {needed} voter(s) have everything up to {at}; so far {have}, missing: {}", render(.missing))]
+#[error("clients are let in once {needed} voter(s) have everything up to {at}; {}", render(.missing))]
 pub struct Closed {
     /// W.
     pub needed: usize,
@@ -28,7 +28,11 @@ fn render(missing: &[(String, bool)]) -> String {
     let one =
         |(pod, connected): &(String, bool)| format!("{pod} ({})", if *connected { "behind" } else { "not connected" });
     let texts: Vec<String> = missing.iter().map(one).collect();
-    if texts.is_empty() { "there are no such voters".to_owned() } else { texts.join(", ") }
+    if texts.is_empty() {
+        "waiting until a replica follows".to_owned()
+    } else {
+        format!("waiting for {}", texts.join(", "))
+    }
 }
 
 /// For how many milliseconds a former primary refuses clients after it has learned that its successor serves. Until every node knows of the
@@ -112,7 +116,7 @@ mod tests {
         assert_eq!((closed.have, closed.needed), (1, 2));
         assert_eq!(
             closed.to_string(),
-            "clients are let in once 2 voter(s) have everything up to 0/64; so far 1, missing: c-2 (behind), c-3 (not connected)"
+            "clients are let in once 2 voter(s) have everything up to 0/64; waiting for c-2 (behind), c-3 (not connected)"
         );
         assert_eq!(decide_admission(&register, &[standby(1, 100), standby(3, 101)], Lsn(100)), Ok(()));
         let later = decide_admission(&register, &[standby(1, 120), standby(2, 98)], Lsn(100)).unwrap_err();
@@ -146,7 +150,7 @@ mod tests {
         let mut register = register(set(&[1], 1));
         register.pending = Some(set(&[], 1));
         let closed = decide_admission(&register, &[], Lsn(100)).unwrap_err();
-        assert!(closed.to_string().contains("there are no such voters"), "{closed}");
+        assert!(closed.to_string().contains("waiting until a replica follows"), "{closed}");
     }
 
     #[test]

@@ -167,7 +167,7 @@ fn find_coming_backup(input: &StatusInput<'_>) -> Option<String> {
     }
     let (at, schedule) =
         find_next_run(input).filter(|(at, _)| at.duration_since(input.now.wall) < FIRST_BACKUP_WITHIN)?;
-    Some(format!("the BackupSchedule {schedule} makes the first one at {at}"))
+    Some(format!("pgherd makes the first one as soon as it can, and the BackupSchedule {schedule} runs at {at}"))
 }
 
 /// The primary's last look, if that was at the present place.

@@ -271,7 +271,10 @@ impl Round<'_> {
         let now = self.input.now.wall;
         if status.started_at.is_none() && !is_time(&updates.windows(), now) {
             let opens = next_opening(&updates.windows(), now).map_or_else(String::new, |at| format!(", {at}"));
-            return Some(format!("it begins with the next window of spec.updates{opens}"));
+            return Some(format!(
+                "{} begins with the next window of spec.updates{opens}",
+                self.name_restart(&status.worked)
+            ));
         }
         let waits = is_of_primary && updates.strategy == UpdateStrategy::Supervised;
         let annotation = if self.instances.len() == 1 { "pgherd.dev/restart=now" } else { "pgherd.dev/switchover=any" };

@@ -30,6 +30,12 @@ impl Round<'_> {
         format!("{} of {replicas} instances {state}; {next}", count_current(self.input, replicas))
     }
 
+    /// The subject of a sentence about a restart that has to wait.
+    pub(super) fn name_restart(&self, worked: &Map<String, Value>) -> String {
+        let changes = name_changes(worked, &self.input.cluster.rolled).join(", ");
+        if changes.is_empty() { "the restart".to_owned() } else { format!("the restart for the new {changes}") }
+    }
+
     fn explain_lockout(&self, pods: &[String]) -> Option<String> {
         let mut awaited = self.input.view.others().filter(|status| pods.contains(&status.pod));
         awaited.find_map(|status| Some(format!("; {} has started, but {}", status.pod, status.health.lockout?)))
