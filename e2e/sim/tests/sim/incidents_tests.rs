@@ -72,7 +72,7 @@ fn the_deletion_of_commits_that_were_saved_nowhere_is_noticed() {
 #[test]
 fn a_user_can_force_the_stale_instance_and_the_newer_commits_stay() {
     let report = play(Mode::Off, force_stale_instance());
-    assert!(find_line(&report, "a promotion is forced").is_some() && report.longest_gap.as_secs() < 55, "{report}");
+    assert!(find_line(&report, "PromotionForced").is_some() && report.longest_gap.as_secs() < 55, "{report}");
 }
 
 #[test]

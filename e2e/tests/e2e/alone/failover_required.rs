@@ -3,7 +3,7 @@
 use pgherd_crds::PostgresClusterStatus;
 use pgherd_e2e::{
     Result,
-    cluster::Cluster,
+    cluster::{Cluster, OPERATOR_NAMESPACE},
     election::check_record,
     kubectl::{apply, kubectl},
     nodes,
@@ -29,8 +29,10 @@ async fn in_mode_required_nothing_is_lost_when_the_primary_is_cut_off_deleted_or
         let primary = status.primary.clone().ok_or("no primary")?;
         // The cut comes first: it is now that the writer surely is on another node than the primary.
         let writer = WriterPod::start(client, namespace, "c", &cluster.node_of(&primary).await?).await?;
+        check_logs(&cluster, &["FATAL:  the database system is"]).await?;
         cut_off(&cluster, &writer).await?;
         delete_pod(&cluster, &writer).await?;
+        check_story(&cluster).await?;
         kill_postmaster(&cluster, &writer).await
     })
     .await
@@ -51,17 +53,27 @@ async fn finish(cluster: &Cluster, writer: &WriterPod, old_primary: &str) -> Res
     let source = member.source.clone().unwrap_or_default();
     println!("{old_primary} is a {} ({}: {})", member.role, source.source, source.reason);
     writer.wait_progress(50).await?;
-    check_logs(cluster).await?;
+    check_logs(cluster, &["ERROR:  replication slot", "Some("]).await?;
     check_nothing_lost(writer).await
 }
 
 /// Log collectors refuse a key that stands twice, and people are woken for an ERROR.
-async fn check_logs(cluster: &Cluster) -> Result<()> {
+async fn check_logs(cluster: &Cluster, forbidden: &[&str]) -> Result<()> {
     let instances = "--selector=app.kubernetes.io/name=postgresql";
     let logs = kubectl(&cluster.namespace, &["logs", instances, "-c", "postgres", "--tail=-1"]).await?;
-    let is_wrong = |line: &&str| line.matches("\"message\":").count() > 1 || line.contains("ERROR:  replication slot");
+    let is_wrong =
+        |line: &&str| line.matches("\"message\":").count() > 1 || forbidden.iter().any(|words| line.contains(words));
     let wrong: Vec<&str> = logs.lines().filter(is_wrong).collect();
     claim(logs.contains("\"message\":") && wrong.is_empty(), || format!("the instances have logged {wrong:?}"))
+}
+
+/// The operator's log tells of the failover, and has no bookkeeping.
+async fn check_story(cluster: &Cluster) -> Result<()> {
+    let logs = kubectl(OPERATOR_NAMESPACE, &["logs", "deploy/pgherd", "--all-pods", "--tail=-1"]).await?;
+    let story = logs.lines().filter(|line| line.contains(&cluster.namespace)).collect::<Vec<_>>().join("\n");
+    let has = |words: &&str| story.contains(words);
+    let is_told = ["FailedOver", "takes writes after a pause of"].iter().all(has);
+    claim(is_told && !["changed the register", "Some(", "migration"].iter().any(has), || story.clone())
 }
 
 async fn cut_off(cluster: &Cluster, writer: &WriterPod) -> Result<()> {

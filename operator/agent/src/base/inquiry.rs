@@ -42,7 +42,7 @@ where
         let inquiry = Arc::clone(self);
         drop(tokio::spawn(async move {
             let answer = look.await;
-            tracing::info!(?question, ?answer, "looked for what the operator asks");
+            tracing::debug!(?question, ?answer, "looked for what the operator asks");
             let mut known = inquiry.0.lock().await;
             if let Some(asked) = known.as_mut().filter(|asked| asked.question == question) {
                 (asked.answer, asked.at) = (Some(answer), Instant::now());

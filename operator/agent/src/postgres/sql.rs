@@ -1,19 +1,22 @@
 //! The agent's own session: superuser over the unix socket by peer authentication, with settings of its own, so that no object of a
 //! tenant is ever called by name and no default stands in the way. Every statement is bounded in time: a frozen server is an answer too.
 
-use std::{path::Path, time::Duration};
+use std::{fs, path::Path, time::Duration};
 
 use futures::future::try_join_all;
 use pgherd_backup::replication::settings::{render_options, settings_of_superuser};
 use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
 use tokio_postgres::{Client, NoTls, Row, Socket, Statement, tls::MakeTlsConnect, types::ToSql};
 
-use super::own_backends::OwnBackend;
+use super::{own_backends::OwnBackend, stray};
 use crate::base::layout::Layout;
 
 /// Classes of SQLSTATE that pass: insufficient resources, and operator intervention, to which "the database system is starting up"
 /// (57P03) and everything else belongs that a server says before it lets anybody in, or while it ends.
 const PASSING: [&str; 2] = ["53", "57"];
+
+/// For this long, a server that starts is left alone.
+const QUIET_START: Duration = Duration::from_secs(30);
 
 /// The local superuser.
 pub const SUPERUSER: &str = "postgres";
@@ -32,6 +35,9 @@ pub enum SqlError {
         #[source]
         source: tokio_postgres::Error,
     },
+    /// No connection was tried.
+    #[error("failed to connect to PostgreSQL: the database system is starting up")]
+    Starting,
     /// No answer in time.
     #[error("PostgreSQL did not answer in time")]
     Timeout,
@@ -56,6 +62,12 @@ impl SqlError {
     }
 }
 
+/// A server that starts logs each attempt to connect as FATAL. If the start takes long, the attempts must show whether it still answers.
+fn has_just_begun_starting(pgdata: &Path) -> bool {
+    let written = || fs::metadata(pgdata.join("postmaster.pid")).ok()?.modified().ok()?.elapsed().ok();
+    stray::is_starting(pgdata) && written().is_some_and(|age| age < QUIET_START)
+}
+
 /// tokio-postgres prints only "db error"; the server's own words are in the source.
 fn describe(error: &tokio_postgres::Error) -> String {
     error.as_db_error().map_or_else(|| error.to_string(), |db| db.message().to_owned())
@@ -78,6 +90,9 @@ impl Drop for Session {
 impl Session {
     /// With this instance's own server, as [`Self::connect`].
     pub async fn connect_own(layout: &Layout, database: &str, time_limit: Duration) -> Result<Self, SqlError> {
+        if has_just_begun_starting(&layout.pgdata) {
+            return Err(SqlError::Starting);
+        }
         Self::connect(&layout.socket_dir, layout.postgres_port, database, time_limit).await
     }
 

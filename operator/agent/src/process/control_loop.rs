@@ -138,7 +138,7 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     }
     // What is tried again within moments is not said each time.
     if retries.failures.saturating_add(1).is_power_of_two() && !is_idle {
-        tracing::info!(step = ?next, term = %register.term, "next step");
+        tracing::debug!(step = ?next, term = %register.term, "next step");
     }
     if matches!(next, LocalStep::StartPrimary | LocalStep::ContinueTimeline | LocalStep::StartStandby { .. })
         && agent.server.postgres.restart_pause().await.is_some()

@@ -135,7 +135,7 @@ pub async fn stop_if_outgrown(agent: &Agent) -> Result<bool, StepError> {
         return Ok(false);
     }
     tracing::warn!(
-        ?outgrown,
+        outgrown = %serde_json::json!(outgrown),
         "replay is paused because the primary has higher values of some parameters; restarting this standby with the same values"
     );
     agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;

@@ -104,7 +104,7 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
     };
     let led = local.was_primary && local.term < register.term;
     let plan = decide_plan(agent, session.as_ref(), &theirs, &own, led, pod).await?;
-    tracing::info!(plan = ?plan, timeline = %own.history.timeline, end = %own.lsn, "rejoin");
+    tracing::debug!(plan = ?plan, timeline = %own.history.timeline, end = %own.lsn, "rejoin");
     let (fork, why) = match plan {
         Plan::Follow => return follow::resume(agent, register, session.as_ref(), upstream).await,
         Plan::Rewind { .. } if !is_ready_for_rewind(&theirs) => {

@@ -102,7 +102,7 @@ impl MultipartUpload {
         match (self.store.backend.head(&self.key).await?.map(|head| head.size), failure) {
             (Some(size), _) if size == self.bytes => Ok(size),
             (_, Some(failure)) => Err(failure),
-            (size, None) => Err(self.damaged(&format!("{size:?} bytes instead of {}", self.bytes))),
+            (size, None) => Err(self.damaged(&format!("{} bytes instead of {}", size.unwrap_or(0), self.bytes))),
         }
     }
 

@@ -48,7 +48,7 @@ async fn reconcile(pod: Arc<Watched<Pod>>, context: Arc<Context>) -> kube::Resul
     }
     let patch = json!({ "metadata": { "uid": pod.uid() }, "spec": { "activeDeadlineSeconds": deadline } });
     match context.client.merge::<Pod>(&pod.namespace().unwrap_or_default(), &pod.name_any(), patch).await {
-        Ok(_) => tracing::info!("the work is done: what else runs in the pod has a minute to end"),
+        Ok(_) => tracing::debug!("the work is done: what else runs in the pod has a minute to end"),
         Err(kube::Error::Api(status)) if is_gone_or_changed(&status) => {}
         Err(error) => return Err(error),
     }

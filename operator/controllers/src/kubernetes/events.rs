@@ -1,4 +1,4 @@
-//! Publishes Events. What is worth one is decided by each controller; here, what becomes of one that is like an earlier one: the same words
+//! Publishes Events, and logs each new one. What is worth one is decided by each controller; here, what becomes of one that is like an earlier one: the same words
 //! again are counted on the Event that has them, other words get an Event of their own, and too many of a kind are only counted.
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -65,7 +65,10 @@ impl Recorder {
         let now = self.clock.now().wall;
         let name = format!("{}.{:x}", about.name.as_deref().unwrap_or("pgherd"), now.as_nanosecond());
         let kind = (about.uid.clone(), reason.to_owned());
-        let told = tell(&mut self.told.lock().unwrap_or_else(PoisonError::into_inner), kind, note, name, now);
+        let told = tell(&mut self.told.lock().unwrap_or_else(PoisonError::into_inner), kind, note.clone(), name, now);
+        if told.count == 1 || told.note != note {
+            log(about, type_, reason, &note);
+        }
         if let Err(error) = self.write(about, &told, type_, action).await {
             tracing::warn!(reason, error = error_chain(&error), "failed to publish an event");
             // It may not be there to be counted on.
@@ -102,6 +105,15 @@ impl Recorder {
             ..Event::default()
         };
         self.client.create(&event, &PostParams::default()).await.map(drop)
+    }
+}
+
+/// Kubernetes deletes an Event after an hour, and the log keeps the story.
+fn log(about: &ObjectReference, type_: EventType, reason: &str, note: &str) {
+    let (kind, namespace, name) = (about.kind.as_deref(), about.namespace.as_deref(), about.name.as_deref());
+    match type_ {
+        EventType::Normal => tracing::info!(reason, kind, namespace, name, "{note}"),
+        EventType::Warning => tracing::warn!(reason, kind, namespace, name, "{note}"),
     }
 }
 

@@ -147,6 +147,26 @@ pub fn decide_events(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
     events
 }
 
+/// The pause of a failover is known only after its Event, so the log gets another line for it.
+pub(super) fn log_pause(old: &PostgresClusterStatus, new: &PostgresClusterStatus) {
+    let Some(failover @ LastFailover { from, to, term, without_writes_ms: Some(pause), possible_loss_bytes, .. }) =
+        &new.last_failover
+    else {
+        return;
+    };
+    if old.last_failover.as_ref().is_none_or(|before| before.term != *term || before.without_writes_ms.is_none()) {
+        let loss = describe_loss(failover);
+        tracing::info!(
+            from,
+            to,
+            term,
+            without_writes_ms = pause,
+            possible_loss_bytes,
+            "{to} takes writes after a pause of {pause} ms; {loss}"
+        );
+    }
+}
+
 fn decide_of_conditions(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> Vec<ClusterEvent> {
     let mut events = Vec::new();
     let mut push = |type_, reason, action, note: String| events.push(ClusterEvent { type_, reason, action, note });
@@ -305,17 +325,21 @@ fn diverged(old: &PostgresClusterStatus, member: &MemberStatus) -> Option<String
     ))
 }
 
+fn describe_loss(failover: &LastFailover) -> String {
+    match u64::try_from(failover.possible_loss_bytes) {
+        _ if failover.loss_unknown == Some(true) => "whether commits were lost is unknown".to_owned(),
+        Ok(0) => "nothing is lost".to_owned(),
+        bytes => format!("up to about {} of WAL may be lost", render_bytes(bytes.unwrap_or(0))),
+    }
+}
+
 fn render_failover(failover: &LastFailover) -> String {
     let candidates: Vec<String> = failover
         .candidates
         .iter()
         .map(|candidate| format!("{} at {}: {}", candidate.pod, candidate.lsn.as_deref().unwrap_or("?"), candidate.why))
         .collect();
-    let loss = match u64::try_from(failover.possible_loss_bytes) {
-        _ if failover.loss_unknown == Some(true) => "whether commits were lost is unknown".to_owned(),
-        Ok(0) => "nothing is lost".to_owned(),
-        bytes => format!("up to about {} of WAL may be lost", render_bytes(bytes.unwrap_or(0))),
-    };
+    let loss = describe_loss(failover);
     let took_over = match failover.from == failover.to {
         true => format!("{} is primary again", failover.to),
         false => format!("{} took over from {}", failover.to, failover.from),

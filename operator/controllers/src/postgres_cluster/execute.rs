@@ -237,7 +237,7 @@ impl Round<'_> {
             self.done.requeue_after_ms = AT_ONCE_MS;
             return Ok(());
         }
-        tracing::info!(cluster = self.cluster.name, ?kind, term = register.term.0, "changed the register");
+        tracing::debug!(cluster = self.cluster.name, ?kind, term = register.term.0, "changed the register");
         // Those that have to act on it need not wait for their next poll.
         self.wake_all();
         self.done.requeue_after_ms = match kind {
@@ -281,7 +281,7 @@ impl Round<'_> {
                         term = term.0,
                         sealed = reports.len(),
                         asked = pods.len(),
-                        "sealed"
+                        "instances have stopped following, and have reported their WAL for the election"
                     );
                     (lease, step, sealed) = (Some(seen), next, reports);
                 }

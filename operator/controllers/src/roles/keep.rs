@@ -38,10 +38,13 @@ pub enum RolesError {
 }
 
 impl RolesError {
-    /// The primary lets no clients in yet, or its agent is too old to know roles.
+    /// The primary lets no clients in yet or does not answer, or its agent is too old to know roles.
     #[must_use]
     pub fn is_too_early(&self) -> bool {
-        matches!(self, Self::Agent(AgentCallError::Refused { status: 404 | 409, .. }))
+        matches!(
+            self,
+            Self::Agent(AgentCallError::Refused { status: 404 | 409, .. } | AgentCallError::Unreachable { .. })
+        )
     }
 }
 

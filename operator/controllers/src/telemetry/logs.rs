@@ -5,7 +5,8 @@ use tracing_subscriber::EnvFilter;
 /// Starts logging. A filter that can't be read is replaced by `info`. A second call changes nothing.
 pub fn start() {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
-    let subscriber = tracing_subscriber::fmt().json().flatten_event(true).with_env_filter(filter).finish();
+    let subscriber =
+        tracing_subscriber::fmt().json().flatten_event(true).with_span_list(false).with_env_filter(filter).finish();
     // Fails only if a subscriber is set already, which then serves as well.
     let _ = tracing::subscriber::set_global_default(subscriber);
 }

@@ -92,7 +92,7 @@ fn run_job<Config: DeserializeOwned, Summary: Clone + Debug + Serialize>(
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
     let (outcome, code) = match outcome {
         Ok(summary) => {
-            tracing::info!(?summary, "completed");
+            tracing::info!(summary = %serde_json::json!(summary), "completed");
             (VerifyJobOutcome::Completed(summary), ExitCode::SUCCESS)
         }
         Err(error) => {

@@ -76,7 +76,7 @@ async fn save_and_record(
     }
     tracing::warn!(
         timeline = %report.timeline, from = %tail.fork, to = %tail.end, bytes = tail.end.bytes_since(tail.fork),
-        custody = ?report.custody, kept_at = report.kept_at.as_deref(), error = report.error.as_deref(),
+        custody = %serde_json::json!(report.custody), kept_at = report.kept_at.as_deref(), error = report.error.as_deref(),
         "this instance had WAL that the new primary does not have"
     );
     let whereabouts = report.locate_commits();

@@ -128,7 +128,7 @@ async fn serve() -> io::Result<ExitCode> {
             Some(()) = OptionFuture::from(primary.map(Instance::await_crash)), if !is_waiting => pooler.pause(false).await,
             () = &mut end => return pooler.end().await,
             code = pooler.ended() => {
-                tracing::error!(?code, "PgBouncer ended");
+                tracing::error!(code, "PgBouncer ended");
                 return Ok(ExitCode::FAILURE);
             }
         }

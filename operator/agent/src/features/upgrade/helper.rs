@@ -108,10 +108,10 @@ async fn run_errands(folder: &Path) -> io::Result<()> {
         let mut line = String::new();
         tokio::io::BufReader::new(&mut stream).read_line(&mut line).await?;
         let Ok(errand) = serde_json::from_str::<Errand>(&line) else { continue };
-        println!("{errand:?}");
+        print!("{line}");
         let outcome = run(folder, errand).await;
-        println!("{outcome:?}");
         let answer = serde_json::to_string(&outcome)? + "\n";
+        print!("{answer}");
         if let Err(error) = stream.write_all(answer.as_bytes()).await {
             println!("the agent did not take the answer: {error}");
         }

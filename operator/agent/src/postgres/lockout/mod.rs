@@ -26,15 +26,10 @@ use super::{
     sql::{SUPERUSER, SqlError},
     stray,
 };
-use crate::{
-    base::{clock::Boottime, layout::Layout},
-    volume::inherited::read_text,
-};
+use crate::base::{clock::Boottime, layout::Layout};
 
 /// An ordinary standby admits sessions within this time after its data has become consistent.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The index of the line in `postmaster.pid` that has the server's state.
-const STATE_LINE: usize = 7;
 
 /// What all sessions know of one start of the server.
 pub(super) struct LockoutWatch {
@@ -63,7 +58,7 @@ impl LockoutWatch {
     /// Why the server admits no session now. For a server that answers, this reads no file.
     fn observe(&self) -> Option<Lockout> {
         let is_overdue = Boottime::now().since(self.log.recovery().consistent_at?) >= OPEN_TIMEOUT;
-        if is_overdue && !self.has_opened.load(Ordering::SeqCst) && self.is_starting() {
+        if is_overdue && !self.has_opened.load(Ordering::SeqCst) && stray::is_starting(&self.layout.pgdata) {
             return Some(Lockout::Subtransactions);
         }
         if !self.has_timed_out.load(Ordering::SeqCst) {
@@ -81,10 +76,6 @@ impl LockoutWatch {
             Err(_) => {}
         }
         answer
-    }
-
-    fn is_starting(&self) -> bool {
-        read_text(&self.layout.pgdata.join("postmaster.pid")).lines().nth(STATE_LINE) == Some("starting")
     }
 
     /// The process of a session that has timed out goes on waiting for its lock, and says so in its title. During a recovery only the

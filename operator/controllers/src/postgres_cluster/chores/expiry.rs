@@ -48,7 +48,6 @@ pub(crate) async fn delete_if_expired(context: &Context, cluster: &PostgresClust
         Ok(false) => false,
         Ok(true) => {
             let note = "the copy was deleted with its volumes, because bootstrap.recovery.keepFor is over";
-            tracing::info!("{note}");
             context.recorder.publish(&about, EventType::Normal, "Expired", "Delete", note).await;
             true
         }

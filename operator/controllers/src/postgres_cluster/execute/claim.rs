@@ -77,7 +77,7 @@ impl Round<'_> {
         // Whatever keeps this round from its end: the winner is awaited from here on.
         self.record_failover(&next, false, memory);
         self.wake_all();
-        tracing::warn!(cluster = self.cluster.name, winner = winner.pod, term = next.term.0, "failover decided");
+        tracing::debug!(cluster = self.cluster.name, winner = winner.pod, term = next.term.0, "failover decided");
         if let Some(note) = &next.failover {
             self.context.metrics.failed_over(note.kind);
         }

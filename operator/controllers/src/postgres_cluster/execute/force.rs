@@ -46,7 +46,6 @@ impl Round<'_> {
             None => "any acknowledged commit that it lacks is lost".to_owned(),
         };
         let note = format!("{} is promoted by force after term {}: {cost}", report.pod, seen.register.term);
-        tracing::warn!(cluster = self.cluster.name, note, "a promotion is forced");
         self.tell(EventType::Warning, "PromotionForced", note);
         let promotion = promote(seen.register.seal_term, &report);
         let (pod, member, candidates) = (report.pod, report.member, candidates.to_vec());

@@ -28,7 +28,6 @@ impl Round<'_> {
         };
         match outcome {
             Ok(note) => {
-                tracing::info!(cluster = self.cluster.name, request = request.value, "an instance is built anew");
                 self.record_answer(request, RequestPhase::Accepted, &note);
                 self.tell(EventType::Normal, "InstanceRebuild", note);
             }

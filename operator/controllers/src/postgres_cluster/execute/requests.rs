@@ -64,7 +64,6 @@ impl Round<'_> {
             keys::UPGRADE => "UpgradeRequestRefused",
             _ => "SwitchoverRefused",
         };
-        tracing::warn!(cluster = self.cluster.name, request = request.value, why, "a request is refused");
         self.tell(EventType::Warning, reason, format!("{}: {}: {why}", request.key, request.value));
         self.record_answer(request, RequestPhase::Refused, why);
     }

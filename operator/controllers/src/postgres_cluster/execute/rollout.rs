@@ -86,7 +86,6 @@ impl Round<'_> {
         let params = DeleteParams { preconditions, ..DeleteParams::default() };
         match self.context.client.delete::<Pod>(&self.cluster.namespace, pod, &params).await {
             Ok(_) => {
-                tracing::info!(cluster = self.cluster.name, pod, "an instance restarts");
                 self.replace_volumes(restart).await;
                 self.done.requeue_after_ms = AT_ONCE_MS;
                 self.tell(
@@ -97,7 +96,6 @@ impl Round<'_> {
             }
             Err(error) => {
                 let error = error_chain(&error);
-                tracing::warn!(cluster = self.cluster.name, pod, error, "an instance can't be restarted");
                 self.tell(EventType::Warning, "RestartFailed", format!("{pod} can't be restarted: {error}"));
             }
         }

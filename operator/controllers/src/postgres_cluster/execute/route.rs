@@ -28,7 +28,7 @@ const PAUSES_MS: (u64, u64) = (5_000, 30_000);
 /// Why a label was not changed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LabelError {
-    #[error(transparent)]
+    #[error("{}", error_chain(.0))]
     Failed(Box<kube::Error>),
     #[error("the API server or an admission webhook did not answer in time")]
     TimedOut,
@@ -151,7 +151,6 @@ impl Round<'_> {
     fn note_failure(&mut self, pod: &str, error: &LabelError) {
         if self.done.label_failure.is_none() {
             let note = format!("the role label of {pod} can't be changed: {}", error_chain(error));
-            tracing::warn!(cluster = self.cluster.name, "{note}");
             self.tell(EventType::Warning, "LabelsNotChanged", note.clone());
             self.done.label_failure = Some(note);
         }
@@ -183,7 +182,12 @@ impl Round<'_> {
     async fn patch_role(&self, change: &RoleChange, limit: Duration) -> Result<bool, LabelError> {
         let is_changed = self.send_role(change, &PatchParams::default(), limit).await?;
         if is_changed {
-            tracing::info!(cluster = self.cluster.name, pod = change.pod, role = change.role, "changed the role label");
+            tracing::debug!(
+                cluster = self.cluster.name,
+                pod = change.pod,
+                role = change.role,
+                "changed the role label"
+            );
         }
         Ok(is_changed)
     }

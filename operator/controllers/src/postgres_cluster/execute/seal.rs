@@ -83,7 +83,6 @@ impl Round<'_> {
             "{from} is replaced as primary: {reason} (noticed for {detect_ms} ms); term {} begins",
             next.seal_term
         );
-        tracing::warn!(cluster = self.cluster.name, note = text, "failover started");
         if kind != FailoverKind::Switchover {
             self.tell(EventType::Warning, "FailoverStarted", text);
         }

@@ -70,7 +70,6 @@ impl Round<'_> {
                     self.wake_all();
                     memory.changes.switchover_since_ms = None;
                     let message = status.message.clone().unwrap_or_default();
-                    tracing::warn!(cluster = self.cluster.name, why = message, "the switchover is withdrawn");
                     self.tell(EventType::Warning, "SwitchoverWithdrawn", format!("{}: {message}", status.reason));
                     self.done.switchover = Some(status.clone());
                 }
@@ -92,7 +91,6 @@ impl Round<'_> {
     fn tell_begun(&mut self, status: &SwitchoverStatus) {
         let target = status.target.as_deref().unwrap_or("the best replica");
         let note = format!("the primary role moves to {target}: {}", status.reason);
-        tracing::info!(cluster = self.cluster.name, note, "switchover started");
         self.tell(EventType::Normal, "SwitchoverStarted", note);
     }
 

@@ -6,7 +6,12 @@ use kube::{Resource, api::ObjectMeta};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, names, v1alpha1::postgres_cluster::OperatorStatus};
 
 use super::draft::{Draft, stamp};
-use crate::{clock::Now, context::Context, kubernetes::client::StatusGuard, postgres_cluster::events::decide_events};
+use crate::{
+    clock::Now,
+    context::Context,
+    kubernetes::client::StatusGuard,
+    postgres_cluster::events::{decide_events, log_pause},
+};
 
 /// After so many milliseconds the watch is believed whatever its version: versions go back when etcd is restored.
 const REMEMBERED_MS: u64 = 60_000;
@@ -76,6 +81,7 @@ impl StatusWriter {
         for event in decide_events(&published, &status) {
             context.recorder.publish(&about, event.type_, event.reason, event.action, &event.note).await;
         }
+        log_pause(&published, &status);
         self.written = Some(Written { status, version, at_ms: now.monotonic_ms });
         Ok(())
     }
