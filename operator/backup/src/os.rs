@@ -1,6 +1,6 @@
 //! The system calls that only Linux has. No other file of this crate makes one. On a Mac, each has a substitute that lets the tests run.
 
-pub use self::calls::{advise_sequential, set_keepalive_idle, set_user_timeout, start_writeback, sync_file_system};
+pub use self::calls::{FileSystem, advise_sequential, set_keepalive_idle, set_user_timeout, start_writeback};
 
 /// A count of blocks has 32 bits on a Mac, and 64 on Linux.
 pub fn widen(blocks: impl Into<u64>) -> u64 {
@@ -16,9 +16,20 @@ mod calls {
         sys::socket::{setsockopt, sockopt},
     };
 
-    /// Brings everything to disk that was written to the file system of this folder.
-    pub fn sync_file_system(folder: &Path) -> io::Result<()> {
-        Ok(nix::unistd::syncfs(File::open(folder)?)?)
+    /// The file system of a folder.
+    #[derive(Debug)]
+    pub struct FileSystem(File);
+
+    impl FileSystem {
+        /// Call this before the first write. Linux does not tell a later descriptor of a write error that somebody else has seen.
+        pub fn open(folder: &Path) -> io::Result<Self> {
+            File::open(folder).map(Self)
+        }
+
+        /// Brings everything to disk that was written to it.
+        pub fn sync(&self) -> io::Result<()> {
+            Ok(nix::unistd::syncfs(&self.0)?)
+        }
     }
 
     /// Tells the kernel to read ahead. It is only a hint, so a failure does not matter.
@@ -48,17 +59,32 @@ mod calls {
         fs::{self, File},
         io,
         os::fd::AsFd,
-        path::Path,
+        path::{Path, PathBuf},
     };
 
     use nix::sys::socket::{setsockopt, sockopt};
 
-    /// Flushes each file and folder below this one. Links are not followed.
-    pub fn sync_file_system(folder: &Path) -> io::Result<()> {
+    /// A folder, in place of its file system.
+    #[derive(Debug)]
+    pub struct FileSystem(PathBuf);
+
+    impl FileSystem {
+        /// Fails if the folder is missing.
+        pub fn open(folder: &Path) -> io::Result<Self> {
+            folder.canonicalize().map(Self)
+        }
+
+        /// Flushes each file and folder below it. Links are not followed.
+        pub fn sync(&self) -> io::Result<()> {
+            sync_tree(&self.0)
+        }
+    }
+
+    fn sync_tree(folder: &Path) -> io::Result<()> {
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
             match entry.file_type()? {
-                kind if kind.is_dir() => sync_file_system(&entry.path())?,
+                kind if kind.is_dir() => sync_tree(&entry.path())?,
                 kind if kind.is_file() => File::open(entry.path())?.sync_all()?,
                 _ => {}
             }

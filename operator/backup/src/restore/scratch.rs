@@ -24,6 +24,7 @@ const BACKUP_ID: &str = "backup-id";
 pub(super) struct Scratch {
     folder: PathBuf,
     target: PathBuf,
+    file_system: os::FileSystem,
     /// A later attempt may use what this one leaves.
     continues: bool,
     /// Let go before the writer is gone.
@@ -117,7 +118,9 @@ impl Scratch {
         create(&folder).map_err(failed("making", &folder))?;
         claim.exclude_other_processes()?;
         remove_others(&folder, kept.unwrap_or_default()).map_err(failed("emptying", &folder))?;
-        let scratch = Self { folder, target: target.to_owned(), continues: kept.is_some(), _claim: claim, writer };
+        let file_system = os::FileSystem::open(&folder).map_err(failed("opening", &folder))?;
+        let scratch =
+            Self { folder, file_system, target: target.to_owned(), continues: kept.is_some(), _claim: claim, writer };
         match validate_space(&scratch.folder, needed.saturating_sub(measure_folder(&scratch.folder))) {
             Ok(()) => Ok(scratch),
             Err(error) => scratch.finish(Err(error)),
@@ -152,7 +155,7 @@ impl Scratch {
 
     fn put_in_place(&self) -> io::Result<()> {
         // pg_combinebackup has synced its files; what lies between is not its concern.
-        os::sync_file_system(&self.folder)?;
+        self.file_system.sync()?;
         fs::rename(self.combined(), &self.target)?;
         let parent = self.folder.parent().filter(|parent| !parent.as_os_str().is_empty());
         File::open(parent.unwrap_or(Path::new(".")))?.sync_all()

@@ -7,6 +7,7 @@ use std::{
     io::{self, Write},
     os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
 };
 
 use super::{
@@ -14,7 +15,10 @@ use super::{
     journal::{JOURNAL_NAME, Subject},
     writers::{Claim, Writer},
 };
-use crate::{format::tar::validate_path, os};
+use crate::{
+    format::tar::validate_path,
+    os::{self, FileSystem},
+};
 
 /// A file in the target while it is not yet complete.
 pub const INCOMPLETE_MARKER: &str = ".pgherd-incomplete";
@@ -28,11 +32,13 @@ pub fn is_restored(root: &Path) -> bool {
     root.join(CONTROL_FILE).is_file() && matches!(root.join(INCOMPLETE_MARKER).try_exists(), Ok(false))
 }
 
-/// What is being restored into the directory, if a later attempt may continue that. With `pg_control`, PostgreSQL may have run on it.
+/// What is being restored into the directory, if a later attempt may continue that. It may not if PostgreSQL can have run on it.
 pub(super) fn read_subject(root: &Path) -> Option<Subject> {
     let text = fs::read_to_string(root.join(INCOMPLETE_MARKER)).ok()?;
     let subject = serde_json::from_str(text.strip_prefix(WARNING)?).ok();
-    subject.filter(|_| matches!(root.join(CONTROL_FILE).try_exists(), Ok(false)))
+    let lacks = |path: &str| matches!(root.join(path).try_exists(), Ok(false));
+    // A server writes postmaster.opts when it starts, and renames backup_label before it changes any data.
+    subject.filter(|_| lacks(CONTROL_FILE) || (lacks("postmaster.opts") && root.join("backup_label").is_file()))
 }
 
 /// Fails when the file system of `folder` has less room than `needed` bytes.
@@ -51,6 +57,8 @@ pub(super) fn validate_space(folder: &Path, needed: u64) -> Result<(), RestoreEr
 #[derive(Debug)]
 pub(crate) struct Target {
     root: PathBuf,
+    /// That of the directory, and those of its tablespaces.
+    file_systems: Mutex<Vec<FileSystem>>,
     /// Let go before the writer is gone.
     claim: Claim,
     writer: Writer,
@@ -69,7 +77,7 @@ impl Target {
         let mut target = Self::claim(root, writer)?;
         target.claim.exclude_other_processes()?;
         match read_subject(root) {
-            Some(earlier) if earlier == *subject => {}
+            Some(earlier) if earlier == *subject => target.withdraw_control_file()?,
             Some(Subject { backup_id, .. }) => {
                 return Err(RestoreError::OtherRestore { path: root.to_owned(), backup_id });
             }
@@ -84,11 +92,28 @@ impl Target {
         Ok(target)
     }
 
+    /// An earlier attempt may have ended just after it had put `pg_control` in place.
+    fn withdraw_control_file(&self) -> Result<(), RestoreError> {
+        let path = self.root.join(CONTROL_FILE);
+        match fs::rename(&path, self.root.join(CONTROL_FILE_UNTIL_DONE)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            renamed => renamed.map_err(|source| self.failed("renaming", &path, source)).and_then(|()| self.sync()),
+        }
+    }
+
     fn claim(root: &Path, writer: Writer) -> Result<Self, RestoreError> {
-        let target = Self { root: root.to_owned(), claim: Claim::take(root)?, writer };
+        let target = Self { root: root.to_owned(), file_systems: Mutex::default(), claim: Claim::take(root)?, writer };
         let made = DirBuilder::new().recursive(true).mode(0o700).create(root);
         made.map_err(|source| target.failed("making", root, source))?;
+        target.watch_file_system(root)?;
         Ok(target)
+    }
+
+    /// Every write error on the folder's file system from now on makes [`Self::sync`] fail.
+    fn watch_file_system(&self, folder: &Path) -> Result<(), RestoreError> {
+        let opened = FileSystem::open(folder).map_err(|source| self.failed("opening", folder, source))?;
+        self.file_systems.lock().unwrap_or_else(PoisonError::into_inner).push(opened);
+        Ok(())
     }
 
     fn list(&self) -> Result<Vec<OsString>, RestoreError> {
@@ -135,7 +160,7 @@ impl Target {
         let link = self.resolve(&format!("pg_tblspc/{oid}"))?;
         // An earlier attempt has found the place empty.
         if fs::read_link(&link).is_ok_and(|linked| linked == place) && place.is_dir() {
-            return Ok(());
+            return self.watch_file_system(place);
         }
         match fs::read_dir(place) {
             Ok(entries) => {
@@ -149,6 +174,7 @@ impl Target {
             }
             Err(source) => return Err(self.failed("listing", place, source)),
         }
+        self.watch_file_system(place)?;
         self.make_directory("pg_tblspc")?;
         self.remove_file(&format!("pg_tblspc/{oid}"))?;
         std::os::unix::fs::symlink(place, &link).map_err(|source| self.failed("linking", &link, source))
@@ -220,15 +246,8 @@ impl Target {
 
     /// Brings all that was written to disk.
     pub(super) fn sync(&self) -> Result<(), RestoreError> {
-        let flush = || {
-            os::sync_file_system(&self.root)?;
-            // A tablespace may lie on another file system.
-            for link in fs::read_dir(self.root.join("pg_tblspc")).into_iter().flatten() {
-                os::sync_file_system(&link?.path())?;
-            }
-            Ok(())
-        };
-        let Err(source) = flush() else { return Ok(()) };
+        let file_systems = self.file_systems.lock().unwrap_or_else(PoisonError::into_inner);
+        let Err(source) = file_systems.iter().try_for_each(FileSystem::sync) else { return Ok(()) };
         // The kernel may go on showing bytes that the disk has refused, so a later attempt must not keep any of them.
         self.remove_journal().map_err(|source| self.failed("removing the journal of", &self.root, source))?;
         Err(self.failed("flushing", &self.root, source))
@@ -326,6 +345,35 @@ mod tests {
         fs::rename(root.join(CONTROL_FILE_UNTIL_DONE), root.join(CONTROL_FILE)).unwrap();
         assert!(matches!(prepare(&root, "one"), Err(RestoreError::TargetNotEmpty { incomplete: true, .. })));
         assert!(!is_restored(&root));
+    }
+
+    #[test]
+    fn a_restore_that_ended_just_before_it_removed_its_marker_is_continued_unless_a_server_has_started() {
+        let dir = tempfile::tempdir().unwrap();
+        let subject = Subject { backup_id: "one".into(), manifest_sha256: "m".into(), tablespaces: Vec::new() };
+        let (root, prepare) = (dir.path(), || Target::prepare_for(dir.path(), &subject, Writer::alone()));
+        for file in [CONTROL_FILE, "backup_label", "postmaster.opts"] {
+            prepare().unwrap().write_file(file, b"x").unwrap();
+        }
+        fs::rename(root.join(CONTROL_FILE_UNTIL_DONE), root.join(CONTROL_FILE)).unwrap();
+        assert!(matches!(prepare(), Err(RestoreError::TargetNotEmpty { .. })));
+        fs::remove_file(root.join("postmaster.opts")).unwrap();
+        let target = prepare().unwrap();
+        assert!(!root.join(CONTROL_FILE).exists());
+        target.finish().unwrap();
+        assert!(is_restored(root));
+    }
+
+    /// Only such a descriptor learns of a write error that another process has already seen.
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn the_sync_uses_descriptors_that_were_opened_before_the_first_write() {
+        let dir = tempfile::tempdir().unwrap();
+        let target = Target::prepare(&dir.path().join("before/pgdata"), Writer::alone()).unwrap();
+        target.place_tablespace("16385", &dir.path().join("before/space")).unwrap();
+        fs::rename(dir.path().join("before"), dir.path().join("after")).unwrap();
+        target.sync().unwrap();
+        assert_eq!(target.file_systems.lock().unwrap().len(), 2);
     }
 
     #[test]

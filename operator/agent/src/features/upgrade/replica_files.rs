@@ -9,7 +9,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use pgherd_backup::os::sync_file_system;
+use pgherd_backup::os::FileSystem;
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 use serde::{Deserialize, Serialize};
 
@@ -138,6 +138,7 @@ fn sort_files(
 /// [`UnfitError`]; what was made of `next` is of no use then.
 pub fn assemble(archive: &Path, former: &Path, next: &Path) -> Result<Lsn, UnfitError> {
     DirBuilder::new().mode(0o700).create(next)?;
+    let file_system = FileSystem::open(next)?;
     tar::Archive::new(zstd::Decoder::new(File::open(archive)?)?).unpack(next)?;
     let list = next.join(CONTENTS);
     let Contents { stopped_at, stopped_with, linked } = serde_json::from_slice(&fs::read(&list)?)?;
@@ -152,7 +153,7 @@ pub fn assemble(archive: &Path, former: &Path, next: &Path) -> Result<Lsn, Unfit
     for (path, size) in &linked {
         link(&former.join(path), &next.join(path), *size)?;
     }
-    sync_file_system(next)?;
+    file_system.sync()?;
     Ok(read_end(next)?.lsn)
 }
 
