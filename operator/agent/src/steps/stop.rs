@@ -25,7 +25,6 @@ use crate::{
         process::StopMode,
     },
     state::{agent::Agent, error::StepError, server::QuorumProgress, status},
-    tenure::admission::former_primary,
     volume::{self, wal_dir::observe_history},
 };
 
@@ -41,8 +40,8 @@ const ROUTES_CHANGE_AFTER_DELETION: Duration = Duration::from_millis(1_600);
 const LAST_CHECK_AHEAD: Duration = Duration::from_millis(30);
 /// The API server must answer the last check within this time.
 const LAST_CHECK: Duration = Duration::from_secs(4);
-/// Nodes know of a change of a Service after so long.
-const NODES_LEARN: Duration = Duration::from_secs(1);
+/// Most nodes know of a change of a Service after so long. For the others, the former primary then starts with a closed port.
+const NODES_LEARN: Duration = Duration::from_secs(2);
 /// For how long a former primary stays down while its successor does not serve.
 const STAYS_DOWN: Duration = Duration::from_millis(2500);
 /// The bound of the preparing checkpoint when the pod ends: then its Service does not lead to it any more.
@@ -188,7 +187,7 @@ async fn stay_down(agent: &Agent, term: Term, why: &str) {
         };
         if timeout(STAYS_DOWN, async { register.wait_for(serves).await.map(drop) }).await.is_ok() {
             agent.board.set_phase(Phase::Stopped, format!("{why}; nodes learn of the successor"));
-            sleep(former_primary::find_refusal_end(agent).map_or(NODES_LEARN, |end| end.since(Boottime::now()))).await;
+            sleep(NODES_LEARN).await;
         }
     };
     tokio::select! {

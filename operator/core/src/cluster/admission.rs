@@ -36,13 +36,14 @@ fn render(missing: &[(String, bool)]) -> String {
 }
 
 /// For how many milliseconds a former primary refuses clients after it has learned that its successor serves. Until every node knows of the
-/// successor, `-rw` can still lead to it, and a session that reaches a standby stays there.
+/// successor, `-rw` can still lead to it, and a session that reaches a standby stays there. The nodes of GKE change their rules only
+/// every ten seconds.
 ///
 /// `out_of_touch_ms` is the time from its last renewal until it learned of the successor. If it could not reach the API server for that
 /// long, its node probably could not either, and Kubernetes' clients pause for about as long again before they retry, up to a minute.
 #[must_use]
 pub fn decide_refusal_ms(out_of_touch_ms: u64) -> u64 {
-    out_of_touch_ms.clamp(2_000, 60_000)
+    out_of_touch_ms.clamp(15_000, 60_000)
 }
 
 /// Another pod is the primary, and its commits do not need this pod.

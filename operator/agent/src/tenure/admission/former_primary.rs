@@ -42,8 +42,7 @@ pub fn may_be_routed_to(agent: &Agent) -> bool {
 }
 
 /// From when on all nodes know of the successor. None until that successor serves.
-#[must_use]
-pub fn find_refusal_end(agent: &Agent) -> Option<Boottime> {
+fn find_refusal_end(agent: &Agent) -> Option<Boottime> {
     let Succession { renewed_at, successor_seen_at } = agent.lease.succession();
     successor_seen_at.map(|seen_at| seen_at.plus_millis(decide_refusal_ms(seen_at.millis_since(renewed_at))))
 }

@@ -100,11 +100,6 @@ impl Round<'_> {
         self.route_by_name().await
     }
 
-    /// The same for one label.
-    pub(super) async fn change_role(&mut self, change: &RoleChange) -> Result<(), ExecuteError> {
-        self.change_roles(std::slice::from_ref(change)).await
-    }
-
     /// Tries to change the labels. [`Self::route_by_name`] must follow.
     pub(super) async fn label(&mut self, changes: &[RoleChange]) {
         for change in changes {

@@ -8,14 +8,14 @@ use std::time::Duration;
 
 use kube::runtime::events::EventType;
 use pgherd_core::{agent_api::Phase, cluster::register::Register};
-use pgherd_crds::{names::ROLE_REPLICA, v1alpha1::postgres_cluster::SwitchoverStatus};
+use pgherd_crds::v1alpha1::postgres_cluster::SwitchoverStatus;
 use pgherd_protocol::lease::StoredRegister;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{AT_ONCE_MS, ExecuteError, Round};
 use crate::{
     postgres_cluster::decide::{
-        Memory, RoleChange,
+        Memory,
         changes::{Request, SwitchoverStep},
         routing::decide_unrouted,
     },
@@ -123,7 +123,7 @@ impl Round<'_> {
                 memory.changes.switchover_served_at_ms = Some(self.context.clock.now().monotonic_ms);
             }
             if let Some(register) = known.as_ref().filter(|_| !is_prepared && phase == Some(Phase::HandingOver)) {
-                self.prepare_routes(register).await?;
+                self.unroute_needed_holder(register).await?;
                 is_prepared = true;
             }
             tokio::select! {
@@ -142,26 +142,12 @@ impl Round<'_> {
         (matches!(status.phase, Phase::Primary | Phase::HandingOver) && status.postgres_up).then_some(status.phase)
     }
 
-    /// The successor leaves the replicas' Service now, and with that the second begins in which nodes change nothing more: at
-    /// its end they learn of both changes of the primary's Service at once, and never lead to nobody.
-    async fn prepare_routes(&mut self, register: &Register) -> Result<(), ExecuteError> {
-        if !register.can_spare_holder() {
-            return self.unroute_holder().await;
+    /// Leads clients away from a holder that must return at once as a standby. Any other holder keeps its route until the successor
+    /// serves, because each change of a Service holds up the next one: for a second on most nodes, and for ten on GKE.
+    async fn unroute_needed_holder(&mut self, register: &Register) -> Result<(), ExecuteError> {
+        if register.can_spare_holder() {
+            return Ok(());
         }
-        let target = register.handover.as_ref().and_then(|handover| handover.target.as_deref());
-        let replicas = self.observed.pods.iter().filter(|pod| pod.role.as_deref() == Some(ROLE_REPLICA));
-        let successor = replicas
-            .filter(|pod| target.is_none_or(|target| target == pod.name))
-            .max_by_key(|pod| pod.status().map(|status| status.received_lsn))
-            .map(|pod| RoleChange { pod: pod.name.clone(), uid: pod.uid.clone(), role: None });
-        match successor {
-            Some(change) => self.change_role(&change).await,
-            None => Ok(()),
-        }
-    }
-
-    /// Nobody is led to the holder any more.
-    async fn unroute_holder(&mut self) -> Result<(), ExecuteError> {
         let holder = self.observed.holder_pod().map(|pod| pod.name.as_str());
         self.change_roles(&decide_unrouted(self.observed, holder)).await
     }
@@ -169,9 +155,7 @@ impl Round<'_> {
     /// The holder has stopped, and the failover follows.
     async fn replace_released(&mut self, stored: StoredRegister, memory: &mut Memory) -> Result<(), ExecuteError> {
         let lease = stored.view.clone();
-        if !lease.register.can_spare_holder() {
-            self.unroute_holder().await?;
-        }
+        self.unroute_needed_holder(&lease.register).await?;
         self.done.register = Some(stored);
         let step = self.next_step(Some(&lease), None, memory);
         self.fail_over(step, Some(lease), memory).await

@@ -3,7 +3,10 @@
 
 use std::{
     net::Ipv4Addr,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 
 use pgherd_core::{
@@ -132,16 +135,8 @@ impl Shop {
     }
 }
 
-async fn release_once_unrouted(api: Arc<Mutex<Api>>) {
-    let is_unrouted = |api: &Api| api.roles["shop-0"].is_none() || api.roles.get("shop-2") == Some(&None);
-    while !is_unrouted(&api.lock().unwrap()) {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    api.lock().unwrap().release();
-}
-
 async fn serve(pki: &Pki, api: &Arc<Mutex<Api>>, net: u8, ordinal: u32, manners: Manners) {
-    let shared = Arc::clone(api);
+    let (shared, has_announced) = (Arc::clone(api), Arc::new(AtomicBool::new(false)));
     let name = format!("shop-{ordinal}.shop-pods.web.svc");
     let address = Ipv4Addr::new(127, 77, net, ordinal as u8 + 1);
     let answer = move |path: &str| {
@@ -151,7 +146,10 @@ async fn serve(pki: &Pki, api: &Arc<Mutex<Api>>, net: u8, ordinal: u32, manners:
         match path {
             _ if !manners.answers => (500, String::new()),
             "/v1/status" if manners.announces && holds && register.handover.is_some() && !register.released => {
-                tokio::spawn(release_once_unrouted(Arc::clone(&shared)));
+                // The operator has acted on the first of these answers before it asks again.
+                if has_announced.swap(true, Ordering::Relaxed) {
+                    api.release();
+                }
                 let status = InstanceStatus { phase: Phase::HandingOver, ..says(&register, ordinal) };
                 (200, serde_json::to_string(&status).unwrap())
             }
@@ -196,12 +194,11 @@ async fn a_switchover_goes_from_the_request_to_the_route_in_one_round() {
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
-async fn when_the_holder_is_about_to_stop_the_nodes_second_begins() {
+async fn no_service_changes_before_the_successor_serves_unless_commits_need_the_holder() {
     let announces = Manners { hands_over: false, announces: true, ..WELL };
     let both = "{instances: 3, storage: {size: 10Gi}, synchronous: {mode: Required, replicas: 2}}";
     let spared = [
         "asked shop-0 for shop-2",
-        "label shop-2 null",
         "released",
         "register term=1 seal=2 holder=shop-0",
         "register term=2 seal=2 holder=shop-2",
