@@ -80,7 +80,7 @@ pub(crate) async fn complete_restores(instance: Arc<Instance>) {
         instance.volume.put(data);
         let local =
             LocalState { term, was_primary: true, promoted_term: term, ..LocalState::new((agent.name_member)()) };
-        data_dir::complete(agent, &local, SYSTEM_ID).unwrap();
+        data_dir::complete(agent, &local, SYSTEM_ID).await.unwrap();
         note("the restore is complete");
         agent.wake.notify_one();
     }

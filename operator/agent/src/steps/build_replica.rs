@@ -59,7 +59,7 @@ pub async fn build(agent: &Agent, register: &Register, pod: &str) -> Result<(), 
     let (mut again, started) = (marker::observe_reason(&agent.layout), Instant::now());
     if !agent.server.postgres.reads_data().await? {
         match relink(agent, session.as_ref(), slot_lsn).await? {
-            Ok(report) => return finish(agent, &theirs, report, started),
+            Ok(report) => return finish(agent, &theirs, report, started).await,
             Err(why) => again = Some(format!("the data of another version that was here is of no use: {why}")),
         }
     }
@@ -79,7 +79,7 @@ pub async fn build(agent: &Agent, register: &Register, pod: &str) -> Result<(), 
     if let Some(again) = again {
         report.reason = format!("{again}; {}", report.reason);
     }
-    finish(agent, &theirs, report, started)
+    finish(agent, &theirs, report, started).await
 }
 
 /// Leaves an empty PGDATA that is marked as a copy, which is made `again` for this reason.
@@ -106,10 +106,15 @@ async fn make_room(
 }
 
 /// The data directory is complete: it may be started.
-fn finish(agent: &Agent, theirs: &UpstreamState, mut report: SourceReport, started: Instant) -> Result<(), StepError> {
+async fn finish(
+    agent: &Agent,
+    theirs: &UpstreamState,
+    mut report: SourceReport,
+    started: Instant,
+) -> Result<(), StepError> {
     report.took_ms = u64::try_from(started.elapsed().as_millis()).ok();
     tracing::info!(source = %report.source, from = %report.from, reason = %report.reason, "the data directory was made");
-    data_dir::complete(agent, &LocalState::new((agent.name_member)()), &theirs.system_id)?;
+    data_dir::complete(agent, &LocalState::new((agent.name_member)()), &theirs.system_id).await?;
     agent.server.set_diverged(false);
     agent.server.streaming.note_streaming();
     agent.board.update(|status| {

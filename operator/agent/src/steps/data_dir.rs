@@ -3,10 +3,11 @@
 use std::io;
 
 use crate::{
-    base::layout::Layout,
+    base::{file_work, layout::Layout},
     observe::health::checksums,
     state::{agent::Agent, error::StepError, status},
     volume::{
+        durable::sync_data_directory,
         local_state::{FILE_NAME, LocalState, LocalStateError},
         marker,
     },
@@ -22,8 +23,15 @@ pub fn read_local(layout: &Layout) -> Result<LocalState, StepError> {
     Ok(LocalState::read(&layout.pgdata)?.ok_or_else(missing)?)
 }
 
-/// Writes who the data directory is and removes the marker: from here on it may be started.
-pub fn complete(agent: &Agent, local: &LocalState, system_id: &str) -> Result<(), StepError> {
+/// Syncs the data directory, writes who it is, and removes the marker: from here on it may be started.
+pub async fn complete(agent: &Agent, local: &LocalState, system_id: &str) -> Result<(), StepError> {
+    let pgdata = agent.layout.pgdata.clone();
+    let synced = file_work::run(move || sync_data_directory(&pgdata)).await;
+    synced.map_err(|error| StepError::Files {
+        action: "sync",
+        path: agent.layout.pgdata.clone(),
+        source: error.into(),
+    })??;
     local.write(&agent.layout.pgdata)?;
     // pg_rewind copies only what has changed, so damaged pages stay.
     if marker::is_disposable(&agent.layout) {

@@ -270,7 +270,7 @@ async fn rewind_or_copy(
     match rewind(agent, upstream, &theirs.history, commits).await {
         Ok(()) => {
             let local = LocalState { sealed_term: old.sealed_term, ..LocalState::new((agent.name_member)()) };
-            data_dir::complete(agent, &local, &theirs.system_id)?;
+            data_dir::complete(agent, &local, &theirs.system_id).await?;
             agent.server.set_diverged(false);
             report(agent, &upstream.pod, started);
             Ok(())

@@ -5,6 +5,7 @@
 
 pub mod aside;
 pub mod before_restore;
+pub mod durable;
 mod error;
 pub mod folders;
 pub mod followed;

@@ -163,7 +163,10 @@ fn delete_wal_of(directory: &Path) -> Result<(), VolumeError> {
     let (own, others): (Vec<_>, Vec<_>) = list_wal_links(volume)?.into_iter().partition(|(of, _)| of == directory);
     match own.first() {
         Some((_, wal)) if Kind::of(wal) == Some(Kind::Wal) && others.iter().all(|(_, other)| other != wal) => {
-            delete(wal)
+            delete(wal)?;
+            // If the folder returned after a power cut, and its link did not, it would count as the WAL of a lost volume.
+            let volume = wal.parent().filter(|volume| volume.exists());
+            volume.map_or(Ok(()), |volume| sync_folder(volume).map_err(VolumeError::file("sync", volume)))
         }
         _ => Ok(()),
     }

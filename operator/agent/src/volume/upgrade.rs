@@ -10,13 +10,14 @@ use std::{
 
 use super::{
     VolumeError,
+    durable::sync_data_directory,
     folders::{Kind, exists, rename},
     removal::{Proof, remove},
     upgrade_record::Record,
 };
 use crate::volume::{
     inherited::copy_inherited,
-    local_state::{FILE_NAME, LocalState, sync_folder},
+    local_state::{FILE_NAME, LocalState},
 };
 
 /// The control file of a data directory.
@@ -76,9 +77,8 @@ impl Volume {
 
     /// Makes the new directory the one that counts.
     pub(crate) fn commit(&self, local: &LocalState) -> Result<(), VolumeError> {
-        // pg_upgrade does not sync its rename of the control file.
-        let global = self.data.join("global");
-        sync_folder(&global).map_err(VolumeError::file("sync", &global))?;
+        // The old directory shares this file system, so the rename of its control file is synced too.
+        sync_data_directory(&self.next)?;
         Ok(local.write(&self.next)?)
     }
 

@@ -167,6 +167,8 @@ impl Upgrade {
         let program = self.binaries.program("pg_upgrade");
         let mut arguments = vec![
             "--link".into(),
+            // It writes again after its own sync, so `Volume::commit` syncs instead.
+            "--no-sync".into(),
             "--jobs=2".into(),
             format!("--username={SUPERUSER}").into(),
             option("old-bindir", &old_programs::bin(&self.folder)),

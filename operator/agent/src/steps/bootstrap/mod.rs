@@ -83,7 +83,7 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
     if is_copy || is_resumed {
         record::record_recovery(agent, &local.member, &report, control.timeline)?;
     }
-    data_dir::complete(agent, &local, &control.system_id)?;
+    data_dir::complete(agent, &local, &control.system_id).await?;
     agent.board.update(|status| (status.source, status.first_timeline) = (Some(report), Some(control.timeline)));
     Ok(())
 }

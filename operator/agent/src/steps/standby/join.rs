@@ -62,7 +62,7 @@ pub async fn join(agent: &Agent, register: &Register, pod: &str) -> Result<(), S
     let why = match comparison {
         Comparison::Same(timeline) => {
             remove_histories_above(&layout.pgdata, timeline)?;
-            followed.complete(agent, &LocalState::new((agent.name_member)()))?;
+            followed.complete(agent, &LocalState::new((agent.name_member)())).await?;
             show_kept(agent, format!("the standby's data lies on the history of {pod}, so it was kept"));
             return Ok(());
         }

@@ -21,10 +21,10 @@ impl Followed {
     }
 
     /// Makes the data a member. No server may run.
-    pub(super) fn complete(&self, agent: &Agent, local: &LocalState) -> Result<(), StepError> {
+    pub(super) async fn complete(&self, agent: &Agent, local: &LocalState) -> Result<(), StepError> {
         // With the source's timeline in the status, the new primary would claim its archive in the name of the source.
         agent.board.update(|status| status.history = None);
-        data_dir::complete(agent, local, &self.system_id)?;
+        data_dir::complete(agent, local, &self.system_id).await?;
         agent.archive.hold_backup(None);
         for path in [FILE_NAME, KEPT_SOURCE_FILES].map(|name| agent.layout.pgdata.join(name)) {
             remove_stale(&path).map_err(|source| StepError::Files { action: "remove", path, source })?;

@@ -79,7 +79,7 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
     end_recovery(agent, register, &followed).await?;
     let mut report = finish(agent, &followed, &demand).await?;
     report.differences.extend(describe_unreplayed(&followed, &watch));
-    followed.complete(agent, &describe_first_member(agent, register))?;
+    followed.complete(agent, &describe_first_member(agent, register)).await?;
     agent.board.update(|status| status.source = Some(report));
     agent.wake.notify_one();
     Ok(())
