@@ -229,6 +229,8 @@ reasons! {
         "troubleshoot.md#a-volume-cannot-be-used";
     VolumeExpansionRefused | VolumesLarger => NeedsYou, "the volumes can't be changed to the requested size",
         "set the size back, or choose another storage class: `kubectl edit pgc CLUSTER`", "volumes.md#grow-a-volume";
+    VolumeNeedsRestart => NeedsYou, "a file system could not grow while it was mounted",
+        "let new pods mount the volumes: `kubectl pgherd restart CLUSTER`", "volumes.md#grow-a-volume";
     ClaimDeleted => NeedsYou, "the primary's volume claim is being deleted, and its data goes when the pod ends",
         "do not delete the pod. Add an instance, which then takes over: `kubectl scale pgc CLUSTER --replicas=N`", "volumes.md";
     ReplicaClaimDeleted => NeedsYou, "a replica's volume claim is being deleted, and its volume goes when the pod ends",

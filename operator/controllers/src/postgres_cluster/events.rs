@@ -39,7 +39,13 @@ const WARNINGS: [(&str, &str, &[Reason]); 17] = [
     (
         INSTANCES_CURRENT,
         "Apply",
-        &[Reason::VolumeExpansionRefused, Reason::VolumesLarger, Reason::ParametersRefused, Reason::AlterSystem],
+        &[
+            Reason::VolumeExpansionRefused,
+            Reason::VolumeNeedsRestart,
+            Reason::VolumesLarger,
+            Reason::ParametersRefused,
+            Reason::AlterSystem,
+        ],
     ),
     (SPEC_FOLLOWED, "Apply", &[Reason::SizeTooSmall, Reason::LoadBalancerKept]),
     (

@@ -28,8 +28,6 @@ use crate::{
 const RETRY_MS: u64 = 300_000;
 
 const MEBIBYTE: u64 = 1 << 20;
-/// A file system is this part of its volume at least, in percent: the rest is its own.
-const GROWN_PERCENT: u64 = 85;
 
 /// Volumes that fill again within so many milliseconds double: Amazon EBS takes only four changes a day.
 const RECENT_MS: u64 = 86_400_000;
@@ -43,6 +41,28 @@ struct Asked {
     refused: Option<Refused>,
     /// The size that `autoGrow` chose, and when.
     grown: Option<(u64, u64)>,
+    /// For each claim, its capacity and the size that its file system had with that capacity.
+    file_systems: BTreeMap<String, (u64, u64)>,
+}
+
+/// A volume that is not growing.
+#[derive(Clone, Copy, Debug)]
+struct Settled {
+    capacity: u64,
+    room: VolumeRoom,
+}
+
+impl Asked {
+    /// None while the volume grows: until the claim has what it asks for, and the instance has seen its file system change.
+    fn find_settled(&mut self, claim: &PersistentVolumeClaim, room: VolumeRoom) -> Option<Settled> {
+        let capacity = find_capacity(claim).and_then(|size| parse_bytes(&size.0).ok());
+        let capacity = capacity.filter(|_| capacity >= find_request(claim))?;
+        let (known_capacity, known_size) = self.file_systems.entry(claim.name_any()).or_default();
+        if *known_capacity != capacity && *known_size != room.size {
+            (*known_capacity, *known_size) = (capacity, room.size);
+        }
+        (*known_capacity == capacity).then_some(Settled { capacity, room })
+    }
 }
 
 #[derive(Debug)]
@@ -74,7 +94,7 @@ fn plan_sizes<'a>(claims: impl IntoIterator<Item = &'a PersistentVolumeClaim>, w
         }
         let Some(asked) = find_request(claim) else { continue };
         let bytes = |size: &Quantity| parse_bytes(&size.0).ok();
-        let capacity = status.and_then(|status| status.capacity.as_ref()?.get("storage"));
+        let capacity = find_capacity(claim);
         let has = capacity.and_then(bytes).unwrap_or(asked);
         if asked < wanted || (asked > wanted && has < wanted) {
             plan.ask.push(claim.name_any());
@@ -90,7 +110,7 @@ fn plan_sizes<'a>(claims: impl IntoIterator<Item = &'a PersistentVolumeClaim>, w
 #[must_use]
 fn grow<'a>(
     claims: impl IntoIterator<Item = &'a PersistentVolumeClaim>,
-    rooms: impl IntoIterator<Item = VolumeRoom>,
+    volumes: impl IntoIterator<Item = Settled>,
     storage: &ValidatedStorage,
     recent: Option<u64>,
 ) -> u64 {
@@ -98,12 +118,17 @@ fn grow<'a>(
     let limit = limit / MEBIBYTE * MEBIBYTE;
     let largest = claims.into_iter().filter_map(find_request).chain(recent).max().unwrap_or_default();
     let size = largest.min(limit).max(storage.bytes);
-    // A file system that has yet to grow says nothing of the volume that it will have.
-    let has_grown = |room: &VolumeRoom| room.size >= size / 100 * GROWN_PERCENT;
-    let is_filling = |room: VolumeRoom| room.free < room.size / 5;
-    let mut grown = rooms.into_iter().filter(has_grown);
+    let is_filling = |Settled { capacity, room }| capacity >= size && room.free < room.size / 5;
     let step = if recent.is_some() { size } else { size / 4 };
-    if grown.any(is_filling) { size.saturating_add(step).min(limit).next_multiple_of(MEBIBYTE) } else { size }
+    if volumes.into_iter().any(is_filling) {
+        size.saturating_add(step).min(limit).next_multiple_of(MEBIBYTE)
+    } else {
+        size
+    }
+}
+
+fn find_capacity(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
+    claim.status.as_ref()?.capacity.as_ref()?.get("storage")
 }
 
 fn find_request(claim: &PersistentVolumeClaim) -> Option<u64> {
@@ -116,6 +141,10 @@ fn find_failed_growth(claim: &PersistentVolumeClaim) -> Option<ApplyProblem> {
     let mut conditions = claim.status.as_ref()?.conditions.iter().flatten();
     let failed = conditions.find(|condition| condition.type_.ends_with("ResizeError") && condition.status == "True")?;
     let (name, why) = (claim.name_any(), failed.message.as_ref().unwrap_or(&failed.type_));
+    if failed.type_ == "NodeResizeError" {
+        let message = format!("the volume {name} has grown, but its file system has not: {why}");
+        return Some(ApplyProblem::new(Reason::VolumeNeedsRestart, message));
+    }
     let message = format!("the volume {name} does not grow: {why}; see kubectl describe pvc {name}");
     Some(ApplyProblem::new(Reason::VolumeExpansionRefused, message))
 }
@@ -176,13 +205,17 @@ impl Volumes<'_> {
         let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
         let claims = claims.iter().map(|claim| &**claim).filter(|claim| is_of_kind(claim, *kind));
         let claims: Vec<&PersistentVolumeClaim> = claims.collect();
-        let rooms = observed.pods.iter().filter_map(|pod| pod.status());
-        let rooms = rooms.filter_map(|status| match kind {
-            VolumeKind::Data => status.volume,
-            VolumeKind::Wal => status.wal_volume,
+        let settled = observed.pods.iter().filter_map(|pod| {
+            let claim = claims.iter().find(|claim| claim.name_any() == kind.name_claim(&pod.name))?;
+            let room = match kind {
+                VolumeKind::Data => pod.status()?.volume,
+                VolumeKind::Wal => pod.status()?.wal_volume,
+            };
+            memory.find_settled(claim, room?)
         });
+        let settled: Vec<Settled> = settled.collect();
         let recent = memory.grown.filter(|(_, at_ms)| now.monotonic_ms.saturating_sub(*at_ms) < RECENT_MS);
-        let wanted = grow(claims.iter().copied(), rooms, storage, recent.map(|(bytes, _)| bytes));
+        let wanted = grow(claims.iter().copied(), settled, storage, recent.map(|(bytes, _)| bytes));
         let is_growth = wanted > storage.bytes && claims.iter().all(|claim| find_request(claim) < Some(wanted));
         let failed = claims.iter().find_map(|claim| find_failed_growth(claim));
         let SizePlan { ask, larger } = plan_sizes(claims, wanted);

@@ -55,11 +55,12 @@ fn volumes_grow_by_a_quarter_once_one_is_used_to_four_fifths_and_stop_at_the_lim
         class: None,
         claims: Default::default(),
     };
-    let room = |size: u64, used: u64| VolumeRoom {
-        size: size * GI / 100 * 97,
-        free: (size * GI / 100 * 97) * (100 - used) / 100,
+    // A small XFS has only 84 % of its volume.
+    let room = |size: u64, used: u64| Settled {
+        capacity: size * GI,
+        room: VolumeRoom { size: size * GI / 100 * 84, free: (size * GI / 100 * 84) * (100 - used) / 100 },
     };
-    let grow = |asked: [u64; 2], room: VolumeRoom, limit: Option<u64>| {
+    let grow = |asked: [u64; 2], room: Settled, limit: Option<u64>| {
         let claims = asked.map(|asked| claim("a", asked, asked));
         grow(&claims, [room], &storage(limit), None) / GI
     };
@@ -85,7 +86,8 @@ fn four_changes_in_a_day_make_a_volume_ten_times_as_large() {
     for expected in [10, 20, 40, 80] {
         // The second round sees the same claim: the watch is behind.
         for _ in 0..2 {
-            recent = Some(grow([&claim("a", size, size)], [VolumeRoom { size: size * GI, free: 0 }], &storage, recent));
+            let full = Settled { capacity: size * GI, room: VolumeRoom { size: size * GI, free: 0 } };
+            recent = Some(grow([&claim("a", size, size)], [full], &storage, recent));
             assert_eq!(recent, Some(expected * GI));
         }
         size = expected;
@@ -103,4 +105,16 @@ fn a_growth_that_the_driver_refuses_is_told_in_its_words() {
     assert_eq!(with("Resizing"), None);
     let expected = "the volume a does not grow: modification rate exceeded; see kubectl describe pvc a";
     assert_eq!(with("ControllerResizeError").as_deref(), Some(expected));
+    assert!(with("NodeResizeError").unwrap().starts_with("the volume a has grown, but its file system has not"));
+}
+
+#[test]
+fn a_growth_is_over_once_both_the_claim_and_the_instance_show_it_in_either_order() {
+    for halfway in [(20, 20, 9), (20, 10, 19)] {
+        let mut memory = Asked::default();
+        let seen = [(10, 10, 9), (20, 10, 9), halfway, (20, 20, 19)].map(|(asked, has, size)| {
+            memory.find_settled(&claim("a", asked, has), VolumeRoom { size: size * GI, free: 0 }).is_some()
+        });
+        assert_eq!(seen, [true, false, false, true], "{halfway:?}");
+    }
 }
