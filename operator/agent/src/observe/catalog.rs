@@ -1,8 +1,9 @@
-//! What the catalogs hold that somebody should know of, looked at from time to time; it changes nothing. A replica looks at collations alone:
+//! What the catalogs hold that somebody should know of, looked at from time to time. A replica looks only at collations and its processor:
 //! its image may be another one than the primary's.
 //!
 //! - Whether text still sorts as it did when the databases' indexes were built: an image with another glibc or ICU, or data from
 //!   elsewhere, can change that, and PostgreSQL only warns.
+//! - Whether another kind of processor has built the indexes, by [`processor`]. Its record is all that a look changes.
 //! - Which roles and databases have a `synchronous_commit` of their own that waits for no replica's disk: what they commit is not
 //!   under the cluster's promise.
 //! - What nobody can use, by [`crate::postgres::access`].
@@ -15,6 +16,7 @@ use tokio_postgres::Row;
 use crate::{
     postgres::{
         access::{Closed, observe_closed},
+        processor,
         sort_order::{list_databases, observe_orders},
         sql::{Session, SqlError},
     },
@@ -67,6 +69,10 @@ pub async fn keep_looking(agent: Arc<Agent>) {
         match observe_sort_orders(&agent).await {
             Ok(orders) => agent.board.update(|status| status.sort_orders = orders),
             Err(error) => tracing::warn!(error = %error, "failed to check how the image sorts text"),
+        }
+        match processor::check(&agent.layout, processor::name_own()).await {
+            Ok(other) => agent.board.update(|status| status.health.other_processor = other),
+            Err(error) => tracing::warn!(error = %error, "failed to check which processor has built the indexes"),
         }
         if !status.is_primary {
             match observe_collations(&agent).await {

@@ -31,6 +31,7 @@ pub(crate) mod pooler_reset;
 pub(crate) mod priority;
 pub mod probe;
 pub mod process;
+pub mod processor;
 pub mod reserved;
 mod reset;
 pub mod roles;

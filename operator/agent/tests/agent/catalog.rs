@@ -3,7 +3,9 @@
 use pgherd_agent::{
     lease::store::MemoryRegister,
     observe::catalog::{observe, observe_sort_orders},
+    postgres::processor,
 };
+use pgherd_core::postgres::processor::render_forget;
 
 use crate::support::{
     Cluster, ran_as_postgres,
@@ -65,5 +67,32 @@ async fn roles_and_databases_whose_commits_wait_for_no_replicas_disk_are_named()
     let wanted = "database template1: synchronous_commit=false; \
                   role careful in database postgres: synchronous_commit=remote_write; role hasty: synchronous_commit=off";
     assert_eq!(weak, wanted);
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_kind_of_processor_is_named_only_while_it_has_trigram_indexes_that_it_has_not_built() {
+    if ran_as_postgres() {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    let primary = bring_up(&cluster, 1).await.pop().unwrap();
+    let session = session(&primary, "app").await;
+    let on = async |kind| processor::check(&primary.agent.layout, kind).await.unwrap().map(|other| other.databases);
+    let (own, other) = (processor::name_own(), "s390x");
+    let table = "SET synchronous_commit = local; CREATE EXTENSION pg_trgm SCHEMA public; CREATE TABLE public.t (name text UNIQUE)";
+    session.execute(table).await.unwrap();
+    assert_eq!((on(own).await, on(other).await), (None, None));
+
+    session.execute("CREATE INDEX ON public.t USING gist (name public.gist_trgm_ops)").await.unwrap();
+    assert_eq!((on(own).await, on(other).await), (None, Some(vec!["app".to_owned()])));
+
+    session.execute("ALTER ROLE pgherd_replication SET pgherd.processor = s390x").await.unwrap();
+    assert!(on(own).await.is_some());
+    session.execute(&render_forget()).await.unwrap();
+    assert_eq!(on(own).await, None, "the user has followed the advice");
+
+    session.execute("DROP TABLE public.t").await.unwrap();
+    assert_eq!(on(other).await, None);
     primary.terminate().await;
 }

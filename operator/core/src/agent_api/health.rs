@@ -4,6 +4,8 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
+use crate::postgres::processor::OtherProcessor;
+
 /// A lag below this many milliseconds is reported as no lag, so that a busy cluster does not change its status all the time.
 pub const NOTICEABLE_LAG_MS: u64 = 5_000;
 
@@ -26,6 +28,9 @@ pub struct Health {
     /// On a sealed member: how far its transactions go.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replayed: Option<Replayed>,
+    /// The instance may miss rows in trigram indexes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_processor: Option<OtherProcessor>,
     /// How often a page of this data directory has failed its checksum.
     pub checksum_failures: u64,
     /// On a primary: PostgreSQL's error when the poolers' role logs in and looks up a password.

@@ -366,7 +366,9 @@ impl InstanceStatus {
     pub fn find_other_order(&self, primary: &Self) -> Option<String> {
         let is_stale_there = |stale: &&String| primary.stale_collations.iter().flatten().any(|other| other == *stale);
         let stale = self.stale_collations.iter().flatten().find(|stale| !is_stale_there(stale));
-        stale.cloned().or_else(|| {
+        let other = self.health.other_processor.as_ref().filter(|_| primary.health.other_processor.is_none());
+        let other = other.map(|it| format!("{} (made on {}, now {})", it.databases.join(", "), it.made_on, it.now));
+        stale.cloned().or(other).or_else(|| {
             self.sort_orders.iter().find_map(|(name, now)| {
                 let made = primary.sort_orders.get(name).filter(|made| *made != now)?;
                 Some(format!("{name} (made with {made}, now {now})"))

@@ -17,6 +17,7 @@ pub mod memory_guard;
 pub mod outdated;
 pub mod page;
 pub mod parameters;
+pub mod processor;
 pub mod quote;
 pub mod roles;
 pub mod segment;

@@ -191,6 +191,19 @@ fn collations_of_another_version_are_told_until_the_primary_says_that_they_are_n
 }
 
 #[test]
+fn a_replica_on_another_kind_of_processor_is_reported_like_another_sort_order() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let other = serde_json::json!({"madeOn": "amd64", "now": "arm64", "databases": ["app"]});
+    round.observed.pods[0].answer.as_mut().unwrap().stale_collations = Some(Vec::new());
+    round.observed.pods[1].answer.as_mut().unwrap().health.other_processor = serde_json::from_value(other).unwrap();
+    let told =
+        round.next().conditions.into_iter().find(|condition| condition.reason == "ReindexNeeded").unwrap().message;
+    assert!(told.starts_with("shop-1 runs on arm64, but the trigram indexes of app were made on amd64"), "{told}");
+    let [primary, replica] = [0, 1].map(|index| round.observed.pods[index].status().unwrap());
+    assert_eq!(replica.find_other_order(primary).unwrap(), "app (made on amd64, now arm64)");
+}
+
+#[test]
 fn roles_whose_commits_wait_for_nobody_are_named_where_commits_are_to_wait() {
     for (spec, acks, named) in [(MINIMAL, 0, false), (REQUIRED, 1, true)] {
         let mut round = Round::new(spec, settled(at(1), "1", acks));

@@ -1,5 +1,6 @@
 //! The condition `CollationsCurrent`.
 
+use pgherd_core::postgres::processor::{OtherProcessor, render_forget};
 use pgherd_crds::{Reason, v1alpha1::conditions::COLLATIONS_CURRENT};
 
 use super::{Draft, StatusInput, name_some};
@@ -17,10 +18,24 @@ pub(super) fn collations_current(input: &StatusInput<'_>) -> Option<Draft> {
         return Some(Draft::kept(known));
     };
     let named = name_some(stale);
-    (!stale.is_empty()).then(|| {
+    let of_image = (!stale.is_empty()).then(|| {
         let refresh = if stale.iter().any(|database| database.contains("no version")) { RECORD } else { REFRESH };
         let fix = format!("REINDEX DATABASE, then {refresh}");
         let message = format!("the image sorts text differently than when the indexes of {named} were made, so queries may miss rows: run {fix}");
         Draft::new(COLLATIONS_CURRENT, "False", Reason::ReindexNeeded, message)
-    })
+    });
+    of_image.or_else(|| describe_other_processor(input))
+}
+
+/// A replica counts too, because clients read from it.
+fn describe_other_processor(input: &StatusInput<'_>) -> Option<Draft> {
+    let (pod, OtherProcessor { made_on, now, databases }) =
+        input.observed.pods.iter().find_map(|pod| Some((&pod.name, pod.status()?.health.other_processor.as_ref()?)))?;
+    let message = format!(
+        "{pod} runs on {now}, but the trigram indexes of {} were made on {made_on}, so queries may miss rows. Move all instances \
+         to one kind of processor. If that is {now}, run REINDEX DATABASE, then {}",
+        name_some(databases),
+        render_forget()
+    );
+    Some(Draft::new(COLLATIONS_CURRENT, "False", Reason::ReindexNeeded, message))
 }
