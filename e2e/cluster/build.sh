@@ -6,7 +6,8 @@
 #   build.sh               the embedded cluster's, and the tools
 #   build.sh --tools-only  the tools, all that a cluster made by others needs: MinIO, mc, and kubectl and helm unless on PATH
 #   build.sh --enforcer    the enforcer of NetworkPolicies, which only the tests need
-#   build.sh --lint        builds nothing, and checks the enforcer's source with gofmt and go vet
+#   build.sh --csi         the storage driver, which only the faults need
+#   build.sh --lint        builds nothing, and checks the source of these two with gofmt and go vet
 #   build.sh NAME...       just these
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -89,22 +90,21 @@ compile() {
   fi
 }
 
-# It is a module of its own, so that a change to it does not rebuild Kubernetes.
-build_enforcer() {
-  need_packages ipset
-  [ ! -x "$(enforcer_program)" ] || return 0
+# build_own NAME : each of our programs is a module of its own, so that a change to it does not rebuild Kubernetes.
+build_own() {
+  [ ! -x "$(own_program "$1")" ] || return 0
   find_go
   set_go_flags
-  with_heartbeat "compiling the enforcer of NetworkPolicies" "$LOGS/enforcer.log" \
-    env CGO_ENABLED=0 go -C "$HERE/enforcer" build -v -o "$BIN/.enforcer" -ldflags "-s -w" .
-  mv "$BIN/.enforcer" "$(enforcer_program)"
+  with_heartbeat "compiling e2e/cluster/$1" "$LOGS/$1.log" \
+    env CGO_ENABLED=0 go -C "$HERE/$1" build -v -o "$BIN/.$1" -ldflags "-s -w" .
+  mv "$BIN/.$1" "$(own_program "$1")"
 }
 
-lint_enforcer() {
+lint_own() { # NAME
   local unformatted
   find_go
   set_go_flags
-  cd "$HERE/enforcer"
+  cd "$HERE/$1"
   unformatted=$("$(go env GOROOT)/bin/gofmt" -l "$PWD")
   [ -z "$unformatted" ] || die "run gofmt -w on: $unformatted"
   CGO_ENABLED=0 go vet .
@@ -146,11 +146,18 @@ main() {
       [ -z "$CONDA" ] || unpack_containerd
       ;;
     --enforcer)
-      build_enforcer
+      need_packages ipset
+      build_own enforcer
+      return
+      ;;
+    --csi)
+      need_packages xfsprogs e2fsprogs
+      build_own csi
       return
       ;;
     --lint)
-      lint_enforcer
+      lint_own enforcer
+      lint_own csi
       return
       ;;
     --tools-only)

@@ -60,6 +60,13 @@ unmount_all() {
   [ -z "$(our_mounts)" ] || die "these mounts don't go: $(our_mounts | tr '\n' ' ')"
 }
 
+detach_disks() {
+  local image
+  for image in "$STATE"/disks/*.img; do
+    [ ! -e "$image" ] || losetup --noheadings --output=NAME --associated "$image" | xargs -r losetup --detach
+  done
+}
+
 remove_cgroups() {
   local limit=$((SECONDS + 20)) d
   while [ -n "$(node_cgroups)" ]; do
@@ -77,6 +84,7 @@ main() {
   fi
   kill_all
   unmount_all
+  detach_disks
   for n in "${NODES[@]}" $CONTROL; do ! has_netns "$n" || ip netns del "$n"; done
   remove_cgroups
   for n in "${NODES[@]}"; do rm -rf --one-file-system "/run/$n"; done

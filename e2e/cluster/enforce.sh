@@ -9,7 +9,7 @@ set -euo pipefail
 start_enforcer() {
   ensure "enforcer-$1" "$(freezer_of "$1")/system/cgroup.procs" nsenter --net="/run/netns/$1" \
     env NODE_NAME="$1" HTTP2_READ_IDLE_TIMEOUT_SECONDS=2 HTTP2_PING_TIMEOUT_SECONDS=5 \
-    "$(enforcer_program)" "$STATE/addons.kubeconfig" "$1"
+    "$(own_program enforcer)" "$STATE/addons.kubeconfig" "$1"
 }
 
 # is_enforcing NODE : kube-router writes this rule together with the rules of the pods.

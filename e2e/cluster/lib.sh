@@ -19,7 +19,8 @@ if [ "${PGHERD_KUBERNETES:-}" != source ]; then CONDA=$(type -P micromamba || ty
 # Anything that changes a program belongs in here: a new hash is a new folder.
 bin_hash() { cat "$HERE"/tools/{go.mod,go.sum,coredns/main.go} ${CONDA:+"$HERE/tools/conda.txt"} | sha256sum | cut -c1-12; }
 BIN=${PGHERD_BIN:-$CACHE/bin-$(bin_hash)}
-enforcer_program() { echo "$BIN/enforcer-$(cat "$HERE"/enforcer/{go.mod,go.sum,*.go} | sha256sum | cut -c1-12)"; }
+# own_program NAME : the program that is built from the Go module in that folder.
+own_program() { echo "$BIN/$1-$(cat "$HERE/$1"/{go.mod,go.sum,*.go} | sha256sum | cut -c1-12)"; }
 
 NODES=(kn1 kn2 kn3)
 # The label of the namespaces that the demo and the tests made.
