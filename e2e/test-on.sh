@@ -10,7 +10,8 @@ case ${PGHERD_ENGINE:-},$(engine),$1 in
   *,kind,embedded) echo "skipped: this needs the embedded Kubernetes (PGHERD_ENGINE=embedded)" ;;
   *)
     [ $# -gt 1 ] || exit 0
-    if is_embedded_up; then "$HERE/enforce.sh"; fi
+    # The enforcer knows only IPv4.
+    if is_embedded_up && [ "$IP_FAMILY" = 4 ]; then "$HERE/enforce.sh"; fi
     "$CHECKOUT/e2e/with-cluster.sh" kubectl apply -f "$HERE/rules.yaml" >/dev/null
     exec "$CHECKOUT/e2e/with-cluster.sh" "${@:2}"
     ;;

@@ -9,6 +9,8 @@ CACHE=${PGHERD_CACHE:-${HOME:-/root}/.cache/pgherd}
 if [ "$EUID" = 0 ]; then STATE=/var/lib/pgherd-cluster; else STATE=$CACHE/cluster; fi
 STATE=${PGHERD_CLUSTER_DIR:-$STATE}
 API_PORT=${PGHERD_API_PORT:-6443}
+# A cluster that is up keeps the family that it was started with.
+IP_FAMILY=$(cat "$STATE/ip-family" 2>/dev/null || echo "${PGHERD_IP_FAMILY:-4}")
 
 GO_VERSION=1.26.8 # fetched only where there is no Go, or one too old
 

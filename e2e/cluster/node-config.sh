@@ -8,7 +8,7 @@ cni_config() {
   cat <<C
 {"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "ptp", "ipMasq": false, "mtu": 1500,
   "ipam": {"type": "host-local", "dataDir": "/run/$1/ipam", "ranges": [[{"subnet": "$(pods_of "$1")"}]],
-           "routes": [{"dst": "0.0.0.0/0"}]}}]}
+           "routes": [{"dst": "$ANYWHERE"}]}}]}
 C
 }
 
@@ -55,7 +55,7 @@ failCgroupV1: false
 failSwapOn: false
 cgroupDriver: cgroupfs
 cgroupRoot: /$1
-clusterDNS: [$CONTROL_IP]
+clusterDNS: ["$CONTROL_IP"]
 clusterDomain: cluster.local
 resolvConf: ""
 containerRuntimeEndpoint: unix:///run/$1/containerd.sock

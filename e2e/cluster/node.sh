@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# node.sh cut|heal|freeze|thaw|ip NODE : does to a node what happens to nodes.
+# node.sh cut|heal|freeze|thaw|slow|ip NODE : does to a node what happens to nodes.
 #   cut    pulls its network cable: no API server, no other node, nothing; what
 #          runs on it runs on.   heal plugs it in again.
 #   freeze stops everything on it, as if the machine hung.   thaw lets it go on.
+#   slow   lets it follow Services only every ten seconds, until it is healed.
 #   ip     prints its address.
 # node.sh list : the nodes that this can be done to.
 set -euo pipefail
@@ -15,7 +16,11 @@ embedded() { # ACTION NODE
   has_netns "$2" || die "no such node: $2 (there are ${NODES[*]})"
   case $1 in
     cut) disconnect "$2" ;;
-    heal) connect "$2" ;;
+    heal)
+      connect "$2"
+      proxy_up "$2"
+      ;;
+    slow) proxy_up "$2" 10s ;;
     freeze) freeze "$2" ;;
     thaw) thaw "$2" ;;
     ip) ip_of "$2" ;;
@@ -29,6 +34,7 @@ in_kind() { # ACTION NODE
     heal) docker exec "$2" sh -c 'ip link set eth0 up; ip route replace $(cat /run/cut-route)' ;;
     freeze) docker pause "$2" ;;
     thaw) docker unpause "$2" ;;
+    slow) die "only a node of the embedded cluster can be slowed down" ;;
     ip) docker inspect -f '{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}' "$2" ;;
   esac
 }
@@ -40,7 +46,7 @@ if [ "$*" = list ]; then
   esac
   exit
 fi
-[[ $# = 2 && $1 =~ ^(cut|heal|freeze|thaw|ip)$ ]] || die "usage: node.sh cut|heal|freeze|thaw|ip NODE, or node.sh list"
+[[ $# = 2 && $1 =~ ^(cut|heal|freeze|thaw|slow|ip)$ ]] || die "usage: node.sh cut|heal|freeze|thaw|slow|ip NODE, or node.sh list"
 case $(engine) in
   embedded) embedded "$1" "$2" ;;
   kind) in_kind "$1" "$2" ;;

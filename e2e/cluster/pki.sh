@@ -13,7 +13,7 @@ pki_up() {
       -keyout ca.key -out ca.crt
     local names=DNS:localhost,DNS:kubernetes,DNS:kubernetes.default,DNS:kubernetes.default.svc
     certificate apiserver /CN=kube-apiserver \
-      "$names,DNS:kubernetes.default.svc.cluster.local,IP:127.0.0.1,IP:$CONTROL_IP,IP:10.96.0.1"
+      "$names,DNS:kubernetes.default.svc.cluster.local,IP:127.0.0.1,IP:$CONTROL_IP,IP:$API_SERVICE"
     certificate admin /O=system:masters/CN=admin
     certificate addons /O=system:masters/CN=addons
     certificate kubelet-client /O=system:masters/CN=kube-apiserver-kubelet-client
@@ -58,7 +58,7 @@ C
 }
 
 kubeconfigs_up() {
-  local api=https://$CONTROL_IP:6443 n
+  local api=https://$CONTROL_HOST:6443 n
   kubeconfig admin admin "https://127.0.0.1:$API_PORT"
   kubeconfig addons addons "$api"
   kubeconfig controller-manager controller-manager "$api"

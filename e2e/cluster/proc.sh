@@ -29,6 +29,18 @@ ensure() {
   echo "$pid $(start_time "$pid")" >"$STATE/run/$name.pid"
 }
 
+stop() { # NAME
+  local pid
+  if alive "$1"; then
+    read -r pid _ <"$STATE/run/$1.pid"
+    kill "$pid"
+    until_ok 20 "$1 to end" has_ended "$1"
+  fi
+  rm -f "$STATE/run/$1.pid"
+}
+
+has_ended() { ! alive "$1"; }
+
 # The cgroup mounts: one line each, every v1 hierarchy or the v2 one.
 cgroup_mounts() { awk '$3 == "cgroup" || $3 == "cgroup2" {print $2}' /proc/mounts; }
 cgroup_v2() { [ -e /sys/fs/cgroup/cgroup.controllers ]; }
@@ -41,6 +53,19 @@ freeze() {
 }
 thaw() {
   if cgroup_v2; then echo 0 >"$(freezer_of "$1")/cgroup.freeze"; else echo THAWED >"$(freezer_of "$1")/freezer.state"; fi
+}
+
+# proxy_up NODE [PERIOD] : runs a kube-proxy that changes the node's rules at most once in this period. One with another period is replaced.
+proxy_up() {
+  local name=kube-proxy-$1 period=--iptables-min-sync-period=${2:-1s} pid
+  if alive "$name"; then
+    read -r pid _ <"$STATE/run/$name.pid"
+    if grep -qzxFe "$period" "/proc/$pid/cmdline"; then return 0; fi
+    stop "$name"
+  fi
+  ensure "$name" "$(freezer_of "$1")/system/cgroup.procs" nsenter --net="/run/netns/$1" "$BIN/kube-proxy" \
+    --kubeconfig="$STATE/proxy.kubeconfig" --hostname-override="$1" --proxy-mode=nftables "$period" \
+    --cluster-cidr="$PODS" --conntrack-max-per-core=0 --healthz-bind-address=127.0.0.1:10256
 }
 
 # Every process of the cluster, by name.

@@ -25,7 +25,7 @@ control_plane_up() {
     --etcd-servers=http://127.0.0.1:2379 --advertise-address=$CONTROL_IP --secure-port=6443 \
     --tls-cert-file="$pki/apiserver.crt" --tls-private-key-file="$pki/apiserver.key" --client-ca-file="$pki/ca.crt" \
     --service-account-key-file="$pki/sa.pub" --service-account-signing-key-file="$pki/sa.key" \
-    --service-account-issuer=https://kubernetes.default.svc.cluster.local --service-cluster-ip-range=10.96.0.0/16 \
+    --service-account-issuer=https://kubernetes.default.svc.cluster.local --service-cluster-ip-range="$SERVICES" \
     --authorization-mode=Node,RBAC --enable-admission-plugins=NodeRestriction --allow-privileged=true \
     --kubelet-client-certificate="$pki/kubelet-client.crt" --kubelet-client-key="$pki/kubelet-client.key" \
     --kubelet-preferred-address-types=InternalIP --endpoint-reconciler-type=lease
@@ -50,7 +50,7 @@ controllers_up() {
 cluster.local:53 10.in-addr.arpa:53 {
   bind $CONTROL_IP
   errors
-  ready $CONTROL_IP:8181
+  ready $CONTROL_HOST:8181
   kubernetes {
     kubeconfig $STATE/addons.kubeconfig
     pods insecure
@@ -108,9 +108,7 @@ kubelet_up() { # NODE
   ensure "kubelet-$n" "$enter" nsenter --net="/run/netns/$n" "$BIN/kubelet" --config="$dir/kubelet.yaml" \
     --kubeconfig="$STATE/$n.kubeconfig" --root-dir="$dir/kubelet" --cert-dir="$dir/kubelet/pki" \
     --hostname-override="$n" --node-ip="$(ip_of "$n")" -v=1
-  ensure "kube-proxy-$n" "$enter" nsenter --net="/run/netns/$n" "$BIN/kube-proxy" \
-    --kubeconfig="$STATE/proxy.kubeconfig" --hostname-override="$n" --proxy-mode=nftables \
-    --cluster-cidr=10.244.0.0/16 --conntrack-max-per-core=0 --healthz-bind-address=127.0.0.1:10256
+  proxy_up "$n"
 }
 
 # Volumes: the provisioner runs beside the control plane; on each node a short
@@ -126,6 +124,8 @@ nodes_ready() { "$BIN/kubectl" wait --for=condition=Ready --timeout=1s node "${N
 main() {
   local start=$SECONDS n
   need_root
+  [[ $IP_FAMILY = [46] ]] || die "PGHERD_IP_FAMILY must be 4 or 6, not $IP_FAMILY"
+  [ "${PGHERD_IP_FAMILY:-$IP_FAMILY}" = "$IP_FAMILY" ] || die "a cluster with IPv$IP_FAMILY is up: run \`make cluster-down\` first"
   for n in kube-apiserver kube-controller-manager kube-scheduler kubelet kube-proxy kubectl containerd \
     containerd-shim-runc-v2 ctr runc coredns; do
     [ -x "$BIN/$n" ] || die "$BIN/$n is missing: run $HERE/build.sh first"
@@ -135,6 +135,7 @@ main() {
   exec 9>"$STATE/lock"
   flock 9
   echo embedded >"$STATE/engine"
+  echo "$IP_FAMILY" >"$STATE/ip-family"
   if all_alive && "$BIN/kubectl" get --raw /readyz >/dev/null 2>&1 && nodes_ready >/dev/null 2>&1; then
     log "the cluster is up already: KUBECONFIG=$KUBECONFIG"
     return 0
@@ -152,7 +153,7 @@ main() {
   for n in "${NODES[@]}"; do kubelet_up "$n"; done
   volumes_up
   until_ok 120 "all nodes Ready ($STATE/log/kubelet-*.log)" nodes_ready
-  until_ok 60 "cluster DNS ($STATE/log/coredns.log)" in_control curl -fsS "http://$CONTROL_IP:8181/ready"
+  until_ok 60 "cluster DNS ($STATE/log/coredns.log)" in_control curl -fsS "http://$CONTROL_HOST:8181/ready"
   until_ok 60 "the default service account" "$BIN/kubectl" get serviceaccount default
   # The rules of a dead enforcer would refuse new pods.
   if has_enforcers; then "$HERE/enforce.sh"; fi

@@ -148,7 +148,9 @@ async fn write(target: &Target, interval_ms: u64, appenders: u32) -> Result<()> 
         .route("/reset-gap", post(async |State(writer): State<Arc<Writer>>| writer.reset_gap()))
         .route("/consume", post(async move |State(writer): State<Arc<Writer>>| consumer::start(writer, options)))
         .with_state(writer);
-    let listener = tokio::net::TcpListener::bind(("0.0.0.0", 8080)).await?;
+    // The first address that works counts. That of IPv6 takes the connections of both families.
+    let everywhere: [SocketAddr; 2] = ["[::]:8080".parse()?, "0.0.0.0:8080".parse()?];
+    let listener = tokio::net::TcpListener::bind(&everywhere[..]).await?;
     axum::serve(listener, routes).await?;
     Ok(())
 }
