@@ -1,4 +1,5 @@
-//! `make e2e-upgrade`: this operator takes over a cluster and its backups from an earlier one, while a client writes.
+//! `make e2e-upgrade`: this operator takes over a cluster and its backups from an earlier one, while a client writes. Then the
+//! earlier operator returns, and this one takes over again.
 
 mod stuck_archives;
 
@@ -80,31 +81,36 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
         writer.reset_gap().await
     };
     writer.reset_gap().await?;
-    replace_operator(&cluster).await?;
-    check_after("upgrade of the operator").await?;
-    fail_over(&cluster).await?;
-    check_after("failover among the earlier agents").await?;
-    restart(&cluster).await?;
-    check_after("restart of all instances").await?;
+    for (step, version) in [("upgrade", None), ("rollback", Some(earlier)), ("second-upgrade", None)] {
+        replace_operator(&cluster, version, step).await?;
+        check_after(&format!("{step} of the operator")).await?;
+        fail_over(&cluster).await?;
+        check_after("failover among the other version's agents").await?;
+        restart(&cluster).await?;
+        check_after("restart of all instances").await?;
+        if step == "upgrade" {
+            tokio::try_join!(stuck_archives::check(&forked), stuck_archives::check(&expired))?;
+        }
+    }
     writer.stop().await?;
-    tokio::try_join!(restore(&cluster, &backup_id), stuck_archives::check(&forked), stuck_archives::check(&expired))?;
+    restore(&cluster, &backup_id).await?;
     store::forget(&format!("{}/", stuck_archives::NAMESPACE)).await?;
     store::forget(&format!("{NAMESPACE}/")).await
 }
 
-/// No instance restarts for it, and a backup can be made of the earlier agents.
-async fn replace_operator(cluster: &Cluster) -> Result<()> {
+/// No instance restarts for it, and a backup can be made of the other version's agents.
+async fn replace_operator(cluster: &Cluster, version: Option<&Path>, step: &str) -> Result<()> {
     let before = (postmasters(NAMESPACE)?, cluster.status().await?.term);
-    cluster::install_operator_of(None).await?;
+    cluster::install_operator_of(version).await?;
     operators::wait_available().await?;
     let (reason, message) = cluster.wait_condition("InstancesCurrent", "False").await?;
     claim(reason == "RestartNeeded", || format!("InstancesCurrent says {reason}: {message}"))?;
-    tokio::join!(take_backup(cluster, "later"), tokio::time::sleep(WATCH)).0?;
+    tokio::join!(take_backup(cluster, step), tokio::time::sleep(WATCH)).0?;
     let after = (postmasters(NAMESPACE)?, cluster.wait_ready(3).await?.term);
     claim(before.0.len() == 3 && after == before, || format!("postmasters and term were {before:?}, and are {after:?}"))
 }
 
-/// The primary hangs, so it is replaced without its help, and rejoins with its earlier agent.
+/// The primary hangs, so it is replaced without its help, and rejoins with the same agent.
 async fn fail_over(cluster: &Cluster) -> Result<()> {
     let before = cluster.status().await?;
     let primary = pgherd_e2e::containers::of_pod(NAMESPACE, &cluster.primary().await?)?;
