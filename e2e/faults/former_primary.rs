@@ -17,13 +17,13 @@ const QUESTION: &str = "SELECT pg_is_in_recovery(), count(*) FROM never_acknowle
 const ASK_EVERY: Duration = Duration::from_millis(50);
 
 /// A client in a node's own network. It knows the address of `-rw`, because a node that is cut off has no DNS.
-struct NodeClient {
+pub(crate) struct NodeClient {
     network: String,
     conninfo: String,
 }
 
 impl NodeClient {
-    async fn new(scene: &Scene, node: &str) -> Result<Self> {
+    pub(crate) async fn new(scene: &Scene, node: &str) -> Result<Self> {
         let service = format!("service/{}-rw", scene.cluster.name);
         let address = kubectl(scene.namespace(), &["get", &service, "-o", "jsonpath={.spec.clusterIP}"]).await?;
         let secrets = root().join("target/faults-secrets");
@@ -34,7 +34,7 @@ impl NodeClient {
         Ok(Self { network: format!("--net=/run/netns/{node}"), conninfo })
     }
 
-    async fn ask(&self, sql: &str) -> Result<String> {
+    pub(crate) async fn ask(&self, sql: &str) -> Result<String> {
         let answer = run("nsenter", &[&self.network, "psql", "-XAtq", "-c", sql, &self.conninfo], None).await?;
         Ok(answer.trim().to_owned())
     }

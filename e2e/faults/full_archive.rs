@@ -18,7 +18,7 @@ use crate::{
     mode::NAMESPACE,
     object_store::{end_segment, forget_cluster, single},
     scene::{Scene, claim},
-    volumes::resize_ballast,
+    volumes::mount_of,
 };
 
 /// The part of each disk that is taken until the volume "grows", in MiB.
@@ -42,7 +42,7 @@ struct Outage {
 }
 
 async fn leave_room(scene: &Scene, pod: &str, ballast_mib: u64) -> Result<()> {
-    resize_ballast(&scene.cluster.node_of(pod).await?, ballast_mib).await
+    mount_of(scene, pod).await?.resize_ballast(ballast_mib).await
 }
 
 async fn wait_message(scene: &Scene, pod: &str, words: &str) -> Result<String> {

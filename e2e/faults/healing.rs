@@ -2,12 +2,13 @@
 
 use pgherd_e2e::{Result, cluster::Cluster, containers, control_plane, kubectl::kubectl, nodes, operators, partition};
 
-use crate::{mode::NAMESPACE, shortages, volumes};
+use crate::{disk, mode::NAMESPACE, shortages};
 
 /// Puts right what a fault, or an interrupted run, may have left behind.
 pub(crate) async fn heal_everything() {
     nodes::heal_all().await;
     control_plane::heal().await;
+    drop(kubectl(NAMESPACE, &["taint", "nodes", "--all", &format!("{}-", nodes::OUT_OF_SERVICE)]).await);
     for container in containers::observe(NAMESPACE).unwrap_or_default() {
         drop(container.set_frozen(false));
         drop(container.limit_cpu(None));
@@ -17,7 +18,7 @@ pub(crate) async fn heal_everything() {
     }
     operators::heal().await;
     drop(shortages::heal(NAMESPACE).await);
-    volumes::heal().await;
+    disk::heal().await;
 }
 
 pub(crate) async fn remove_cluster(cluster: &Cluster) -> Result<()> {

@@ -1,7 +1,7 @@
 //! `make faults`: does to a cluster under load what happens to clusters, one fault at a time, and checks afterwards that
 //! nothing that was promised is gone and that no two instances took writes at once.
 //!
-//! The list has the numbers 1 to 53 and 56 to 68. Each is here by name, and what can't be injected is listed with the reason, as is what
+//! The list has the numbers 1 to 53 and 56 to 69. Each is here by name, and what can't be injected is listed with the reason, as is what
 //! another test does. Results: `target/faults.json`. It needs the embedded Kubernetes, whose nodes
 //! and containers are processes of this machine.
 #![forbid(unsafe_code)]
@@ -10,7 +10,9 @@ mod archive;
 mod backups;
 mod clients;
 mod control_plane;
+mod cuts;
 mod departures;
+mod disk;
 mod former_primary;
 mod full_archive;
 mod hangs;
@@ -37,6 +39,7 @@ mod rollouts;
 mod run;
 mod scene;
 mod shortages;
+mod slow_node;
 mod slowness;
 mod standbys;
 mod succession;
@@ -52,7 +55,7 @@ use crate::run::Workload;
 
 #[derive(Parser)]
 struct Cli {
-    /// Only faults of these names or numbers; the end of a name may be left out. `pairs` alone: drawn changes and faults.
+    /// Only faults of these names or numbers; the end of a name may be left out. `pairs` alone: drawn changes and faults. `cuts` alone: drawn power cuts.
     only: Vec<String>,
     /// Only the selection that continuous integration runs.
     #[arg(long)]
@@ -63,10 +66,10 @@ struct Cli {
     /// List all faults and end.
     #[arg(long)]
     list: bool,
-    /// How often each fault is injected; of `pairs`, how many seeds.
+    /// How often each fault is injected; of `pairs` and `cuts`, how many seeds.
     #[arg(long, default_value_t = 1)]
     runs: u32,
-    /// The first seed of `pairs`.
+    /// The first seed of `pairs` and `cuts`.
     #[arg(long, default_value_t = 1)]
     first: u32,
     /// Instead of faults: upgrade the operator from the earlier one in this folder.
@@ -80,8 +83,15 @@ async fn main() -> Result<()> {
     if let Some(earlier) = &cli.upgrade_from {
         return operator_upgrade::run_from(earlier).await;
     }
+    let seeds = u64::from(cli.first)..u64::from(cli.first) + u64::from(cli.runs);
+    if cli.only == ["cuts"] {
+        if cli.list {
+            cuts::print_draws(seeds);
+            return Ok(());
+        }
+        return cuts::run_all(seeds).await;
+    }
     if cli.only == ["pairs"] {
-        let seeds = u64::from(cli.first)..u64::from(cli.first) + u64::from(cli.runs);
         if cli.list {
             pairs::print_draws(seeds);
             return Ok(());

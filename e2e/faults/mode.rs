@@ -2,6 +2,8 @@
 
 use pgherd_e2e::{postgres::major, store_faults::StoreProxy};
 
+use crate::disk::{EXT4, XFS};
+
 /// The namespace of those clusters.
 pub(crate) const NAMESPACE: &str = "faults";
 
@@ -16,6 +18,10 @@ pub(crate) enum Mode {
     Single,
     /// As `Required`, each instance on a disk of its own.
     OwnDisk,
+    /// The same with ext4 instead of XFS.
+    Ext4Disk,
+    /// As `Single`, on a very small disk that can move to another node.
+    SingleDisk,
     /// As `Required`, with an archive and backups in an object store to which the way is a proxy.
     Backed,
     /// As `Required`, with an earlier major version of PostgreSQL.
@@ -29,11 +35,13 @@ pub(crate) enum Mode {
 }
 
 impl Mode {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Required,
         Self::Off,
         Self::Single,
         Self::OwnDisk,
+        Self::Ext4Disk,
+        Self::SingleDisk,
         Self::Backed,
         Self::Former,
         Self::Logical,
@@ -48,6 +56,8 @@ impl Mode {
             Self::Off => "async",
             Self::Single => "single",
             Self::OwnDisk => "disk",
+            Self::Ext4Disk => "ext4",
+            Self::SingleDisk => "movable",
             Self::Backed => "backed",
             Self::Former => "former",
             Self::Logical => "logical",
@@ -58,14 +68,27 @@ impl Mode {
 
     pub(crate) fn instances(self) -> u32 {
         match self {
-            Self::Single => 1,
+            Self::Single | Self::SingleDisk => 1,
             Self::SmallDisks | Self::SmallDisksAlone => 2,
             _ => 3,
         }
     }
 
-    pub(crate) fn has_own_disks(self) -> bool {
-        matches!(self, Self::OwnDisk | Self::SmallDisks | Self::SmallDisksAlone)
+    /// The storage class, if each instance has a disk of its own.
+    pub(crate) fn disks(self) -> Option<&'static str> {
+        match self {
+            Self::OwnDisk | Self::SingleDisk | Self::SmallDisks | Self::SmallDisksAlone => Some(XFS),
+            Self::Ext4Disk => Some(EXT4),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn size(self) -> &'static str {
+        match self {
+            Self::SingleDisk => "400Mi",
+            _ if self.disks().is_some() => "720Mi",
+            _ => "1Gi",
+        }
     }
 
     pub(crate) fn has_store(self) -> bool {
@@ -85,9 +108,11 @@ impl Mode {
     }
 
     pub(crate) fn manifest(self) -> String {
-        let waits = !matches!(self, Self::Off | Self::Single | Self::SmallDisks | Self::SmallDisksAlone);
+        let waits =
+            !matches!(self, Self::Off | Self::Single | Self::SingleDisk | Self::SmallDisks | Self::SmallDisksAlone);
         let mode = if waits { "{mode: Required, replicas: 1}" } else { "{mode: \"Off\"}" };
-        let class = if self.has_own_disks() { ", storageClassName: faults-disk" } else { "" };
+        let (size, class) =
+            (self.size(), self.disks().map(|class| format!(", storageClassName: {class}")).unwrap_or_default());
         let parameter = match self {
             Self::Logical => "wal_level: logical",
             _ if self.has_consumer() => "wal_level: logical, max_prepared_transactions: \"2\"",
@@ -97,7 +122,7 @@ impl Mode {
         let more = if self.has_store() { store.as_str() } else { "" };
         format!(
             "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nmetadata: {{name: {}}}\nspec:\n  version: {}\n  instances: {}\n  \
-             storage: {{size: 1Gi{class}}}\n  synchronous: {mode}\n  postgresql: {{parameters: {{{parameter}}}}}\n{more}",
+             storage: {{size: {size}{class}}}\n  synchronous: {mode}\n  postgresql: {{parameters: {{{parameter}}}}}\n{more}",
             self.cluster(),
             if self == Self::Former { "15".to_owned() } else { major() },
             self.instances()

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use pgherd_core::agent_api::Timings;
 use pgherd_e2e::{
     Result,
+    advice::Advice,
     cluster::TIMEOUT,
-    containers,
+    containers::{self, Kind},
     election::check_record,
     nodes, operators,
     postgres::{psql, stop_receiving},
@@ -45,6 +46,26 @@ pub(crate) async fn node_dead(scene: &Scene) -> Result<()> {
     let node = primary_node(scene).await?;
     operators::lead_elsewhere(&node).await?;
     dead(scene, &node).await
+}
+
+/// The user follows the advice for the dead node of a single instance, which then returns on another node with its volume.
+pub(crate) async fn only_node_dead(scene: &Scene) -> Result<()> {
+    let node = primary_node(scene).await?;
+    operators::lead_elsewhere(&node).await?;
+    nodes::while_frozen(&node, async || {
+        // It dies as soon as the node is thawed, before it runs again.
+        scene
+            .primary_container()?
+            .signal("KILL", &[Kind::Supervisor, Kind::Agent, Kind::Postmaster, Kind::Backend])
+            .await?;
+        Advice::read(&scene.cluster, "NodeDown", nodes::OUT_OF_SERVICE).await?.follow(&[]).await?;
+        let tainted = Instant::now();
+        scene.writer.wait_progress(50).await?;
+        let now = primary_node(scene).await?;
+        scene.note(format!("writes went on {} s after the taint, on {now}", tainted.elapsed().as_secs()));
+        claim(now != node, || format!("the instance is still on {node}"))
+    })
+    .await
 }
 
 pub(crate) async fn node_dead_with_leader(scene: &Scene) -> Result<()> {

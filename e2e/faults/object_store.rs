@@ -103,7 +103,7 @@ pub(crate) async fn take_backup(cluster: &Cluster, name: &str) -> Result<String>
     backup.status.and_then(|status| status.id).ok_or_else(|| format!("backup {name} has no id").into())
 }
 
-fn render_backup(cluster: &str, name: &str, more: &str) -> String {
+pub(crate) fn render_backup(cluster: &str, name: &str, more: &str) -> String {
     format!(
         "apiVersion: pgherd.dev/v1alpha1\nkind: Backup\nmetadata: {{name: {name}}}\nspec: {{clusterRef: {{name: {cluster}}}{more}}}\n"
     )

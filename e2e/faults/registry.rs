@@ -7,7 +7,7 @@ use pgherd_e2e::Result;
 use crate::{
     archive, backups, clients, control_plane, departures, former_primary, full_archive, hangs, hibernations,
     membership, migrations, mode::Mode, network, node_faults, operator, pods, power, processes, recoveries, register,
-    restartpoints, rollouts, scene::Scene, shortages, slowness, standbys, succession, upgrades, volumes,
+    restartpoints, rollouts, scene::Scene, shortages, slow_node, slowness, standbys, succession, upgrades, volumes,
 };
 
 /// Does something to a cluster, undoes it, and claims what the fault alone can claim.
@@ -44,6 +44,8 @@ impl Fault {
         match (self.number, self.name.ends_with("-off")) {
             ("1" | "5", _) => Some(5_000),
             ("41", _) if self.name.starts_with("zone") => Some(5_000),
+            // It lasts until the user acts.
+            ("7", _) if self.name.starts_with("only") => None,
             // It lasts as long as the cut.
             ("41", _) if self.name.starts_with("isolated") => None,
             ("41" | "10", false) => Some(10_000),
@@ -70,7 +72,7 @@ impl Fault {
 
     /// Every instance comes back in time, so even mode `Off` must lose nothing.
     pub(crate) fn must_lose_nothing(&self) -> bool {
-        matches!(self.number, "64" | "66")
+        matches!(self.number, "64" | "66" | "69")
     }
 
     /// The fault removes the cluster, so that there is nothing to check after it.
@@ -90,6 +92,8 @@ macro_rules! faults {
     (@ short_single $inject:path) => { faults!(@@ Mode::Single, true, $inject) };
     (@ short_backed $inject:path) => { faults!(@@ Mode::Backed, true, $inject) };
     (@ disk $inject:path) => { faults!(@@ Mode::OwnDisk, false, $inject) };
+    (@ ext4 $inject:path) => { faults!(@@ Mode::Ext4Disk, false, $inject) };
+    (@ single_disk $inject:path) => { faults!(@@ Mode::SingleDisk, false, $inject) };
     (@ backed $inject:path) => { faults!(@@ Mode::Backed, false, $inject) };
     (@ small $inject:path) => { faults!(@@ Mode::SmallDisks, false, $inject) };
     (@ storeless $inject:path) => { faults!(@@ Mode::SmallDisksAlone, false, $inject) };
@@ -103,7 +107,7 @@ macro_rules! faults {
 
 /// All of them.
 pub(crate) fn all() -> Vec<Fault> {
-    [faults_of_primaries(), faults_of_decisions(), faults_of_surroundings(), faults_of_stores()]
+    [faults_of_primaries(), faults_of_decisions(), faults_of_disks(), faults_of_surroundings(), faults_of_stores()]
         .into_iter()
         .flatten()
         .collect()
@@ -125,6 +129,7 @@ fn faults_of_primaries() -> Vec<Fault> {
         "6" "pod-twin" "the pod is forgotten while its container hangs, and a twin starts" required (pods::twin);
         "7" "node-dead" "the primary's node dies" required (node_faults::node_dead);
         "7" "node-dead-off" "the same in mode Off" off (node_faults::node_dead);
+        "7" "only-node-dead" "the node of a single instance dies, and its volume moves" single_disk (node_faults::only_node_dead);
         "8" "node-dead-with-leader" "the node of the primary and of the leading operator dies" required (node_faults::node_dead_with_leader);
         "9" "primary-without-api" "the primary is cut from the API server for 40 s" short (network::without_api);
         "10" "primary-isolated" "the primary is cut from API, peers and operator; clients stay" short (network::isolated);
@@ -176,21 +181,29 @@ fn faults_of_decisions() -> Vec<Fault> {
     }
 }
 
-/// Numbers 31 to 46, 56 to 66, and 68: disks, processors, clocks, networks, clients, changes.
+/// Numbers 31 to 34: disks.
 #[rustfmt::skip]
-fn faults_of_surroundings() -> Vec<Fault> {
+fn faults_of_disks() -> Vec<Fault> {
     faults! {
         "31" "disk-full" "the primary's disk is full for 60 s" disk (volumes::full);
         "31" "disk-full-on-replica" "a replica's disk is full for 40 s" disk (volumes::full_on_replica);
         "31" "disk-full-until-grown" "all disks are full, and the volumes grow" disk (volumes::full_until_grown);
+        "31" "disk-grows-by-itself" "a small volume with autoGrow fills" single_disk (volumes::grows_by_itself);
         "32" "disk-errors" "every read, write and fsync on the primary's disk fails with EIO" disk (volumes::errors);
-        "32" "disk-read-only" "the primary's file system becomes read-only" disk (volumes::read_only);
-        "32" "disks-read-only" "the file systems of all instances become read-only" disk (volumes::all_read_only);
+        "32" "disk-read-only" "the primary's file system becomes read-only" ext4 (volumes::read_only);
+        "32" "disks-read-only" "the file systems of all instances become read-only" ext4 (volumes::all_read_only);
         "32" "disks-unmountable" "no volume can be mounted when the cluster wakes" disk (volumes::unmountable);
         "33" "disk-slow-500ms" "every write to the primary's disk waits up to 0.5 s" disk (volumes::slow_500ms);
         "33" "disk-slow-5s" "every write to the primary's disk waits up to 5 s" disk (volumes::slow_5s);
         "33" "disk-slow-30s" "every write to the primary's disk waits up to 30 s" disk (volumes::slow_30s);
         "34" "disk-dead" "writes to the primary's disk never end, its network lives" disk (volumes::dead);
+    }
+}
+
+/// Numbers 35 to 46, 56 to 66, 68 and 69: processors, clocks, networks, clients, changes.
+#[rustfmt::skip]
+fn faults_of_surroundings() -> Vec<Fault> {
+    faults! {
         "35" "backend-killed" "kill -9 of a session's process" required (processes::backend_killed);
         "35" "out-of-memory" "a session takes more memory than the primary's container may have" required (processes::out_of_memory);
         "35" "agent-killed" "kill -9 of the primary's agent" required (processes::agent_killed);
@@ -248,11 +261,16 @@ fn faults_of_surroundings() -> Vec<Fault> {
         "64" "pods-deleted-in-every-order-off" "all pods are deleted in each order, and at once" off (departures::every_order);
         "66" "power-cut-off" "all three instances lose their power in mode Off" short_off (power::cut);
         "66" "power-cut-single" "the only instance loses its power" short_single (power::cut);
-        "66" "power-cut-required" "all three instances lose their power in mode Required" required (power::cut);
+        "66" "power-cut-required" "all three instances lose their power and their disks' cache in mode Required" disk (power::cut_with_cache);
+        "66" "power-cut-cache-off" "the same for two instances in mode Off, with an archive" small (power::cut_with_cache);
         "65" "move-operators-and-holder-killed" "all operators and the future primary are killed during a planned move to a standby" required (standbys::operators_and_holder_killed);
         "68" "hang-replicas" "both replicas hang, and the advice is read" required (hangs::replicas);
         "68" "hang-all-but-one" "the primary and a replica hang, and the advice is read" required (hangs::all_but_one);
         "68" "hang-all" "all instances hang, and the advice is read" required (hangs::all);
+        "69" "slow-node-switchover" "a switchover while one node follows Services only every 10 s" off (slow_node::switchover);
+        "69" "slow-node-busy" "the same, just after another Service has changed" off (slow_node::switchover_after_other_change);
+        "69" "slow-node-pod-deleted" "the primary's pod is deleted beside such a node" off (slow_node::pod_deleted);
+        "69" "slow-node-rollout" "instances restart beside such a node" off (slow_node::rollout);
         "56" "cluster-deleted" "the cluster is deleted during a failover" required (membership::deleted_in_failover);
     }
 }
@@ -306,7 +324,7 @@ mod tests {
     fn every_number_of_the_list_is_there_and_every_name_is_used_once() {
         let all = all();
         let numbers: BTreeSet<u32> = all.iter().filter_map(|fault| fault.number.parse().ok()).collect();
-        assert_eq!(numbers, (1..=53).chain(56..=68).collect());
+        assert_eq!(numbers, (1..=53).chain(56..=69).collect());
         let names: BTreeSet<&str> = all.iter().map(|fault| fault.name).collect();
         assert_eq!(names.len(), all.len());
     }

@@ -9,6 +9,7 @@ use std::{
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
+use pgherd_crds::{PostgresCluster, PostgresClusterSpec};
 use pgherd_e2e::{
     Result,
     cluster::{self, Cluster, TIMEOUT},
@@ -28,13 +29,14 @@ use pgherd_e2e::{
 };
 
 use crate::{
+    disk,
     healing::{heal_everything, remove_cluster},
     mode::{Mode, NAMESPACE},
     object_store,
     registry::{Fault, Inject, Plan},
     report::{self, FaultResult, Verdict},
     scene::{Scene, claim},
-    shortages, volumes,
+    shortages,
 };
 
 /// What runs beside the ledger.
@@ -83,7 +85,6 @@ pub(crate) async fn run_all(chosen: &[&Fault], runs: u32, workload: Workload) ->
     }
     if chosen.iter().any(|fault| matches!(fault.plan, Plan::Inject { .. })) {
         namespace::remove(NAMESPACE).await?;
-        volumes::forget().await;
         shortages::forget_class().await?;
     }
     println!("{}", report::render_table(&results));
@@ -154,12 +155,14 @@ async fn begin(
             remove_cluster(&other).await?;
         }
     }
-    // What was upgraded can't be what is upgraded.
-    if mode == Mode::Former && cluster.status().await.is_ok() {
+    // Neither an upgrade nor the growth of a volume can be taken back.
+    if let Ok(PostgresCluster { spec: PostgresClusterSpec { storage, .. }, .. }) = cluster.object().await
+        && (mode == Mode::Former || storage.auto_grow.is_some() || storage.size != mode.size())
+    {
         remove_cluster(&cluster).await?;
     }
-    if mode.has_own_disks() {
-        volumes::provide().await?;
+    if mode.disks().is_some() {
+        disk::provide_classes().await?;
     }
     let proxy = if mode.has_store() { Some(object_store::provide(client).await?) } else { None };
     writer::remove(NAMESPACE).await?;
@@ -189,8 +192,8 @@ async fn begin(
     let feed = if mode.has_consumer() { Some(Feed::start(&cluster, &writer).await?) } else { None };
     let scene = Scene::new(cluster, writer, probes, files.program, before, backed).await?;
     // A migration waits for the open transactions of its source, so it could not begin. A small disk has no room for their WAL.
-    let is_rough =
-        workload == Workload::Rough && !matches!(mode, Mode::Logical | Mode::SmallDisks | Mode::SmallDisksAlone);
+    let is_rough = workload == Workload::Rough
+        && !matches!(mode, Mode::Logical | Mode::SmallDisks | Mode::SmallDisksAlone | Mode::SingleDisk);
     // pg_upgrade refuses data with a prepared transaction.
     let has_prepared = mode != Mode::Former;
     let rough = if is_rough {

@@ -50,7 +50,7 @@ pub(crate) async fn all_disks_stall(scene: &Scene) -> Result<()> {
         }
         Advice::read(&scene.cluster, "PrimaryStalled", "check its storage").await?.expect_cause(&primary).await
     };
-    scene.nothing_moves(async || volumes::while_all_frozen(watch).await).await?;
+    scene.nothing_moves(async || volumes::while_all_frozen(scene, watch).await).await?;
     let rows = psql(namespace, &primary, "app", "SELECT count(*) FROM cache").await?;
     claim(rows == "1", || format!("the unlogged table has {rows} rows"))
 }

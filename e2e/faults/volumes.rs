@@ -1,145 +1,37 @@
 //! Faults of disks: full, read-only, failing, slow, and dead while the network lives. Numbers 30 to 34.
 //!
-//! Each instance has a disk of its own for this: a small ext4 in a file, mounted where the node's volumes are, as a local
-//! PersistentVolume. `fsfreeze` makes every write to it wait, as a dead disk does.
+//! Each instance has a small [`Disk`] of its own for this.
 
-use std::{path::PathBuf, time::Duration};
+use std::time::Duration;
 
 use pgherd_crds::PostgresClusterStatus;
 use pgherd_e2e::{
     Result,
     advice::Advice,
     cluster::{TIMEOUT, describe},
-    kubectl::{kubectl, run},
+    kubectl::kubectl,
     postgres::psql,
     wait::{Polled, until},
 };
 use serde_json::json;
 
 use crate::{
+    disk::{Disk, Mount},
     scene::{Scene, claim, postmasters, unix_ms},
     shortages,
 };
 
-/// Size of each disk, in MiB.
-const SIZE_MIB: u32 = 700;
 /// So many MiB are more than a tenth of a disk, and less than a slot may hold.
 const ROOM_MIB: u64 = 100;
 /// What the claims ask for after they have grown.
 const GROWN: &str = "2Gi";
-/// The nodes.
-const NODES: [&str; 3] = ["kn1", "kn2", "kn3"];
 
-fn folder(node: &str) -> PathBuf {
-    let state = std::env::var("PGHERD_CLUSTER_DIR").unwrap_or_else(|_| "/var/lib/pgherd-cluster".into());
-    PathBuf::from(state).join(node).join("volumes/faults-disk")
+pub(crate) async fn mount_of(scene: &Scene, pod: &str) -> Result<Mount> {
+    Disk::of_pod(scene.namespace(), pod).await?.mount()
 }
 
-fn text(path: &std::path::Path) -> String {
-    path.to_string_lossy().into_owned()
-}
-
-async fn is_mounted(node: &str) -> bool {
-    run("mountpoint", &["-q", &text(&folder(node))], None).await.is_ok()
-}
-
-/// Makes the disks and the volumes, empty.
-pub(crate) async fn provide() -> Result<()> {
-    let mut manifest = String::from(
-        "apiVersion: storage.k8s.io/v1\nkind: StorageClass\nmetadata: {name: faults-disk}\n\
-         provisioner: kubernetes.io/no-provisioner\nvolumeBindingMode: WaitForFirstConsumer\nallowVolumeExpansion: true\n",
-    );
-    let bound = run(
-        "kubectl",
-        &["get", "pv", "-o", "jsonpath={range .items[*]}{.metadata.name} {.status.phase}{\"\\n\"}{end}"],
-        None,
-    )
-    .await?;
-    for node in NODES {
-        if bound.lines().any(|line| line == format!("faults-{node} Bound")) {
-            continue;
-        }
-        drop(run("kubectl", &["delete", "pv", &format!("faults-{node}"), "--ignore-not-found"], None).await);
-        let (mounted, file) = (folder(node), folder(node).with_extension("ext4"));
-        std::fs::create_dir_all(&mounted)?;
-        if is_mounted(node).await {
-            run("umount", &[&text(&mounted)], None).await?;
-        }
-        // An old instance may still end on the old one.
-        drop(std::fs::remove_file(&file));
-        run("truncate", &["-s", &format!("{SIZE_MIB}M"), &text(&file)], None).await?;
-        run("mkfs.ext4", &["-q", "-F", &text(&file)], None).await?;
-        mount(node).await?;
-        run("chmod", &["777", &text(&mounted)], None).await?;
-        manifest.push_str(&format!(
-            "---\napiVersion: v1\nkind: PersistentVolume\nmetadata: {{name: faults-{node}}}\nspec:\n  capacity: {{storage: 1Gi}}\n  \
-             accessModes: [ReadWriteOnce]\n  persistentVolumeReclaimPolicy: Retain\n  storageClassName: faults-disk\n  \
-             local: {{path: {}}}\n  nodeAffinity:\n    required:\n      nodeSelectorTerms:\n        - matchExpressions:\n            \
-             - {{key: kubernetes.io/hostname, operator: In, values: [{node}]}}\n",
-            mounted.display()
-        ));
-    }
-    pgherd_e2e::kubectl::apply("default", &manifest).await.map(drop)
-}
-
-/// With the option by which Debian mounts its file systems: an error makes it read-only. On a block device of its own: `mount -o loop`
-/// takes the device that an old mount still has, and with it the file system that is broken.
-async fn mount(node: &str) -> Result<()> {
-    let (mounted, file) = (folder(node), folder(node).with_extension("ext4"));
-    let device = run("losetup", &["--find", "--show", &text(&file)], None).await?;
-    let outcome = run("mount", &["-o", "errors=remount-ro", device.trim(), &text(&mounted)], None).await;
-    // It goes once nothing is mounted from it.
-    run("losetup", &["--detach", device.trim()], None).await?;
-    outcome.map(drop)
-}
-
-/// Makes every disk writable again.
-pub(crate) async fn heal() {
-    for node in NODES {
-        if is_mounted(node).await {
-            drop(run("fsfreeze", &["-u", &text(&folder(node))], None).await);
-            if !takes_writes(node) {
-                drop(mount_anew(node).await);
-            }
-            drop(std::fs::remove_file(folder(node).join("ballast")));
-        }
-    }
-}
-
-fn takes_writes(node: &str) -> bool {
-    let probe = folder(node).join("probe-of-the-faults");
-    std::fs::write(&probe, "x").and_then(|()| std::fs::remove_file(&probe)).is_ok()
-}
-
-/// As after a repair: what still runs on the old mount keeps it until it ends.
-async fn mount_anew(node: &str) -> Result<()> {
-    run("umount", &["--lazy", &text(&folder(node))], None).await?;
-    mount(node).await
-}
-
-/// Fills the disk of a node to the last block.
-async fn fill(node: &str) -> Result<()> {
-    let file = text(&folder(node).join("ballast"));
-    // It ends by "no space left on device", which is what is wanted.
-    drop(run("dd", &["if=/dev/zero", &format!("of={file}"), "bs=1M", "conv=fsync"], None).await);
-    let (have, _) = df(node).await?;
-    claim(have < 1_024, || format!("{have} KiB are left on the disk of {node}"))
-}
-
-/// Takes so many MiB of a node's disk. Less ballast stands for a volume that has grown.
-pub(crate) async fn resize_ballast(node: &str, mib: u64) -> Result<()> {
-    let (file, size) = (text(&folder(node).join("ballast")), format!("{mib}M"));
-    run("truncate", &["-s", &size, &file], None).await?;
-    if mib > 0 {
-        run("fallocate", &["-l", &size, &file], None).await?;
-    }
-    Ok(())
-}
-
-async fn df(node: &str) -> Result<(u64, u64)> {
-    let out = run("df", &["--output=avail,size", "-k", &text(&folder(node))], None).await?;
-    let mut numbers = out.lines().last().unwrap_or_default().split_whitespace().filter_map(|word| word.parse().ok());
-    Ok((numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default()))
+async fn list_mounts(scene: &Scene) -> Result<Vec<Mount>> {
+    Disk::of_cluster(&scene.cluster).await?.iter().map(Disk::mount).collect()
 }
 
 /// What the condition `Ready` says.
@@ -150,8 +42,8 @@ fn readiness(status: &PostgresClusterStatus) -> String {
 
 /// The primary's disk is full: writes stop or move, the status says why, and it heals once there is room.
 pub(crate) async fn full(scene: &Scene) -> Result<()> {
-    let node = scene.cluster.node_of(&scene.primary()?).await?;
-    fill(&node).await?;
+    let mount = mount_of(scene, &scene.primary()?).await?;
+    mount.fill()?;
     // The time that the fault is defined by.
     tokio::time::sleep(Duration::from_secs(60)).await;
     let status = scene.cluster.status().await?;
@@ -162,16 +54,14 @@ pub(crate) async fn full(scene: &Scene) -> Result<()> {
     }
     let terms = status.term.unwrap_or_default().saturating_sub(scene.before.term.unwrap_or_default());
     scene.note(format!("{terms} failovers; status: {said}"));
-    std::fs::remove_file(folder(&node).join("ballast"))?;
+    mount.resize_ballast(0).await?;
     claim(terms <= 1, || format!("{terms} failovers: it flaps"))?;
     scene.writer.wait_progress(50).await.map(drop)
 }
 
 /// All disks are full. Somebody raises the size, and writes go on once the volumes have it.
 pub(crate) async fn full_until_grown(scene: &Scene) -> Result<()> {
-    for node in NODES {
-        fill(node).await?;
-    }
+    list_mounts(scene).await?.iter().try_for_each(Mount::fill)?;
     until("writes to end", TIMEOUT, async || {
         let silent_ms = scene.writer.ledger().await?.since_last_ack_ms;
         Ok(if silent_ms > 3_000 {
@@ -183,45 +73,38 @@ pub(crate) async fn full_until_grown(scene: &Scene) -> Result<()> {
     .await?;
     Advice::read(&scene.cluster, "VolumeFull", "raise spec.storage.size").await?;
     scene.cluster.patch(json!({"spec": {"storage": {"size": GROWN}}})).await?;
-    for pod in scene.cluster.pods().await? {
-        let (pod, node) = (pod.metadata.name.unwrap_or_default(), pod.spec.and_then(|spec| spec.node_name));
-        grow(scene.namespace(), &pod, &node.ok_or("a pod has no node")?).await?;
-    }
-    let grown = std::time::Instant::now();
+    let asked = std::time::Instant::now();
     scene.writer.wait_progress(1).await?;
-    scene.note(format!("writes went on {:.1} s after the volumes had grown", grown.elapsed().as_secs_f64()));
+    scene.note(format!("writes went on {:.1} s after the size was raised", asked.elapsed().as_secs_f64()));
     Ok(())
 }
 
-/// What a storage driver does once a claim asks for more.
-async fn grow(namespace: &str, pod: &str, node: &str) -> Result<()> {
-    let claim = format!("data-{pod}");
-    until(&format!("{claim} to ask for {GROWN}"), TIMEOUT, async || {
-        let path = "jsonpath={.spec.resources.requests.storage}";
-        let asked = kubectl(namespace, &["get", "pvc", &claim, "-o", path]).await?;
-        Ok(if asked == GROWN { Polled::Done(()) } else { Polled::NotYet(asked) })
+/// A volume with `autoGrow` grows once by a quarter, although XFS takes a sixth of its 400 MiB for itself.
+pub(crate) async fn grows_by_itself(scene: &Scene) -> Result<()> {
+    let mount = mount_of(scene, &scene.primary()?).await?;
+    let (free, size) = mount.measure().await?;
+    scene.cluster.patch(json!({"spec": {"storage": {"autoGrow": {"maxSize": GROWN}}}})).await?;
+    mount.resize_ballast((free - size / 6) >> 10).await?;
+    until("the file system to grow", TIMEOUT, async || {
+        let now = mount.measure().await?.1;
+        Ok(if now > size { Polled::Done(()) } else { Polled::NotYet(format!("{now} KiB")) })
     })
     .await?;
-    // Not every machine lets a mounted file system grow: what fills it stands for the room that it lacks until now.
-    std::fs::remove_file(folder(node).join("ballast"))?;
-    let volume = format!("faults-{node}");
-    let capacity = json!({"capacity": {"storage": GROWN}});
-    let of_volume = json!({"spec": capacity}).to_string();
-    run("kubectl", &["patch", "pv", &volume, "--type=merge", "-p", &of_volume], None).await?;
-    let of_claim = json!({"status": capacity}).to_string();
-    kubectl(namespace, &["patch", "pvc", &claim, "--subresource=status", "--type=merge", "-p", &of_claim])
-        .await
-        .map(drop)
+    scene.watch_no_failover(Duration::from_secs(20)).await?;
+    let name = format!("data-{}", scene.primary()?);
+    let asked =
+        kubectl(scene.namespace(), &["get", "pvc", &name, "-o=jsonpath={.spec.resources.requests.storage}"]).await?;
+    claim(asked == "500Mi", || format!("the claim asks for {asked}"))
 }
 
 /// A replica's disk is full.
 pub(crate) async fn full_on_replica(scene: &Scene) -> Result<()> {
     let replica = scene.replicas().into_iter().next().ok_or("there is no replica")?;
-    let node = scene.cluster.node_of(&replica).await?;
-    fill(&node).await?;
+    let mount = mount_of(scene, &replica).await?;
+    mount.fill()?;
     scene.watch_no_failover(Duration::from_secs(40)).await?;
     scene.note(format!("status: {}", readiness(&scene.cluster.status().await?)));
-    std::fs::remove_file(folder(&node).join("ballast"))?;
+    mount.resize_ballast(0).await?;
     Ok(())
 }
 
@@ -229,10 +112,10 @@ pub(crate) async fn full_on_replica(scene: &Scene) -> Result<()> {
 pub(crate) async fn replica_stays_away(scene: &Scene) -> Result<()> {
     let (namespace, primary) = (scene.namespace(), scene.primary()?);
     let replica = scene.replicas().pop().ok_or("there is no replica")?;
-    let node = scene.cluster.node_of(&primary).await?;
+    let mount = mount_of(scene, &primary).await?;
     shortages::refuse_pods(namespace).await?;
     kubectl(namespace, &["delete", "pod", &replica]).await?;
-    resize_ballast(&node, (df(&node).await?.0 >> 10).saturating_sub(ROOM_MIB)).await?;
+    mount.resize_ballast((mount.measure().await?.0 >> 10).saturating_sub(ROOM_MIB)).await?;
     let postmaster = postmasters(namespace)?;
     for _ in 0..20 {
         for sql in ["SELECT pg_switch_wal()", "CHECKPOINT"] {
@@ -241,21 +124,21 @@ pub(crate) async fn replica_stays_away(scene: &Scene) -> Result<()> {
         scene.writer.wait_progress(20).await?;
     }
     claim(postmasters(namespace)? == postmaster, || "the primary has stopped".to_owned())?;
-    resize_ballast(&node, 0).await?;
+    mount.resize_ballast(0).await?;
     shortages::heal(namespace).await
 }
 
 /// A replica is built anew although its disk has no room for the old data beside the new.
 pub(crate) async fn rebuild_without_room(scene: &Scene) -> Result<()> {
     let (primary, replica) = (scene.primary()?, scene.replicas().pop().ok_or("there is no replica")?);
-    let node = scene.cluster.node_of(&replica).await?;
+    let mount = mount_of(scene, &replica).await?;
     // Half of the disk, with one small row in each page of 8 KiB, so that little WAL comes with it.
-    let rows = df(&node).await?.1 / 2 / 8;
+    let rows = mount.measure().await?.1 / 2 / 8;
     let fill =
         format!("CREATE TABLE wide WITH (fillfactor = 10) AS SELECT repeat('x', 400) FROM generate_series(1, {rows})");
     psql(scene.namespace(), &primary, "app", &fill).await?;
     wait_wide(scene, &replica, rows, None).await?;
-    let (free, size) = df(&node).await?;
+    let (free, size) = mount.measure().await?;
     scene.note(format!("{free} of {size} KiB are free"));
     scene.cluster.patch(json!({"metadata": {"annotations": {"pgherd.dev/rebuild": replica}}})).await?;
     wait_wide(scene, &replica, rows, member_of(&scene.before, &replica)).await?;
@@ -278,14 +161,12 @@ async fn wait_wide(scene: &Scene, replica: &str, rows: u64, former: Option<Strin
     .await
 }
 
-/// The primary's file system breaks. The disk is repaired at once, but only a new pod gets the new mount. Nobody deletes the pod.
-async fn broken(scene: &Scene, how: impl AsyncFnOnce(&str) -> Result<()>) -> Result<()> {
-    let (container, node) = (scene.primary_container()?, scene.cluster.node_of(&scene.primary()?).await?);
+/// The primary's file system breaks. Only a new pod gets a new mount, and nobody deletes the pod.
+async fn broken(scene: &Scene, how: impl AsyncFnOnce(&Mount) -> Result<()>) -> Result<()> {
+    let (container, mount) = (scene.primary_container()?, mount_of(scene, &scene.primary()?).await?);
     let since = unix_ms();
-    how(&node).await?;
-    claim(!takes_writes(&node), || format!("the disk of {node} still takes writes"))?;
-    mount_anew(&node).await?;
-    claim(takes_writes(&node), || format!("the disk of {node} takes no writes although it was mounted anew"))?;
+    how(&mount).await?;
+    claim(!mount.takes_writes(), || "the disk still takes writes".to_owned())?;
     scene.wait_failover().await?;
     scene.writer.wait_progress(50).await?;
     scene.note_last_ack_of(&container, since);
@@ -296,27 +177,14 @@ async fn broken(scene: &Scene, how: impl AsyncFnOnce(&str) -> Result<()>) -> Res
 
 /// An error makes it read-only.
 pub(crate) async fn read_only(scene: &Scene) -> Result<()> {
-    broken(scene, make_read_only).await
+    broken(scene, async |mount| mount.make_read_only()).await
 }
 
-async fn make_read_only(node: &str) -> Result<()> {
-    let device = run("findmnt", &["-n", "-o", "SOURCE", &text(&folder(node))], None).await?;
-    let name = device.trim().rsplit('/').next().unwrap_or_default().to_owned();
-    // The kernel's own switch for this. The write itself fails: by then the file system is read-only.
-    drop(std::fs::write(format!("/sys/fs/ext4/{name}/trigger_fs_error"), "pgherd"));
-    Ok(())
-}
-
-/// Every file system becomes read-only, so no replica can take over. After the repair, the user deletes each pod that `explain` names.
+/// Every file system becomes read-only, so no replica can take over. The user deletes each pod that `explain` names.
 pub(crate) async fn all_read_only(scene: &Scene) -> Result<()> {
-    for node in NODES {
-        make_read_only(node).await?;
-    }
+    list_mounts(scene).await?.iter().try_for_each(Mount::make_read_only)?;
     let advice =
         Advice::read(&scene.cluster, "VolumeUnwritable", "repair the storage, and then delete the pod").await?;
-    for node in NODES {
-        mount_anew(node).await?;
-    }
     advice.follow(&[]).await?;
     scene.writer.wait_progress(50).await.map(drop)
 }
@@ -325,60 +193,59 @@ pub(crate) async fn all_read_only(scene: &Scene) -> Result<()> {
 pub(crate) async fn unmountable(scene: &Scene) -> Result<()> {
     scene.cluster.scale(0).await?;
     scene.cluster.wait_hibernated().await?;
-    for node in NODES {
-        run("umount", &[&text(&folder(node))], None).await?;
-        std::fs::remove_dir(folder(node))?;
+    let disks = Disk::of_cluster(&scene.cluster).await?;
+    for disk in &disks {
+        until("the volume to be unmounted", TIMEOUT, async || {
+            Ok(disk.find_mount()?.map_or(Polled::Done(()), |mount| Polled::NotYet(mount.pod_uid)))
+        })
+        .await?;
+        disk.flip_first_byte()?;
     }
     scene.cluster.scale(3).await?;
     let advice = Advice::read(&scene.cluster, "FailedMount", "keep the volume claim").await;
-    let outcome = async { advice?.expect_cause("does not exist").await }.await;
-    for node in NODES {
-        std::fs::create_dir(folder(node))?;
-        mount(node).await?;
-    }
-    outcome
+    let outcome = async { advice?.expect_cause("bad superblock").await }.await;
+    disks.iter().try_for_each(Disk::flip_first_byte).and(outcome)
 }
 
-/// `EXT4_IOC_SHUTDOWN` without a flush of the journal: from then on every read, write and fsync fails with EIO.
+/// Every read, write and fsync fails with EIO.
 pub(crate) async fn errors(scene: &Scene) -> Result<()> {
-    let shut_down =
-        "open(my $f, '<', $ARGV[0]) or die $!; my $flags = pack('L', 2); ioctl($f, 0x8004587d, $flags) or die $!";
-    broken(scene, async |node| run("perl", &["-e", shut_down, &text(&folder(node))], None).await.map(drop)).await
+    broken(scene, Mount::shut_down).await
 }
 
 /// Every write to the primary's disk waits for ever, while its network lives.
 pub(crate) async fn dead(scene: &Scene) -> Result<()> {
-    let (container, node) = (scene.primary_container()?, scene.cluster.node_of(&scene.primary()?).await?);
+    let (container, mount) = (scene.primary_container()?, mount_of(scene, &scene.primary()?).await?);
     let since = unix_ms();
-    run("fsfreeze", &["-f", &text(&folder(&node))], None).await?;
+    mount.freeze().await?;
     let outcome = scene.wait_failover().await;
     let written = scene.writer.wait_progress(50).await;
-    run("fsfreeze", &["-u", &text(&folder(&node))], None).await?;
+    mount.thaw().await?;
     scene.note_last_ack_of(&container, since);
     outcome?;
     written.map(drop)
 }
 
 /// Every write to any instance's disk waits until the work is done, whatever comes of it.
-pub(crate) async fn while_all_frozen(work: impl AsyncFnOnce() -> Result<()>) -> Result<()> {
-    for node in NODES {
-        run("fsfreeze", &["-f", &text(&folder(node))], None).await?;
+pub(crate) async fn while_all_frozen(scene: &Scene, work: impl AsyncFnOnce() -> Result<()>) -> Result<()> {
+    let mounts = list_mounts(scene).await?;
+    for mount in &mounts {
+        mount.freeze().await?;
     }
     let outcome = work().await;
-    for node in NODES {
-        run("fsfreeze", &["-u", &text(&folder(node))], None).await?;
+    for mount in &mounts {
+        mount.thaw().await?;
     }
     outcome
 }
 
 /// Every few seconds all writes wait for a while: a slow disk is no dead one.
 async fn slow(scene: &Scene, stall: Duration) -> Result<()> {
-    let node = scene.cluster.node_of(&scene.primary()?).await?;
+    let mount = mount_of(scene, &scene.primary()?).await?;
     let end = tokio::time::Instant::now() + Duration::from_secs(45);
     while tokio::time::Instant::now() < end {
-        run("fsfreeze", &["-f", &text(&folder(&node))], None).await?;
+        mount.freeze().await?;
         tokio::time::sleep(stall).await;
-        run("fsfreeze", &["-u", &text(&folder(&node))], None).await?;
+        mount.thaw().await?;
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     scene.writer.wait_progress(50).await?;
@@ -398,17 +265,4 @@ pub(crate) async fn slow_5s(scene: &Scene) -> Result<()> {
 
 pub(crate) async fn slow_30s(scene: &Scene) -> Result<()> {
     slow(scene, Duration::from_secs(30)).await
-}
-
-/// Takes the disks and volumes away; nothing uses them any more.
-pub(crate) async fn forget() {
-    for node in NODES {
-        let volume = format!("faults-{node}");
-        drop(run("kubectl", &["delete", "pv", &volume, "--ignore-not-found", "--wait=false"], None).await);
-        if is_mounted(node).await {
-            drop(run("umount", &[&text(&folder(node))], None).await);
-        }
-        drop(std::fs::remove_file(folder(node).with_extension("ext4")));
-        drop(std::fs::remove_dir(folder(node)));
-    }
 }

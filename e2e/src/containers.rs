@@ -7,7 +7,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::{Result, kubectl::run};
+use crate::{
+    Result,
+    cluster::TIMEOUT,
+    kubectl::run,
+    wait::{Polled, until},
+};
 
 /// What a process of an instance is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,6 +83,20 @@ pub fn observe(namespace: &str) -> Result<Vec<Container>> {
         }
     }
     Ok(pods.into_values().filter_map(|found| assemble(&found, namespace)).collect())
+}
+
+/// Stops every process of the pods with these UIDs, in all of their containers.
+///
+/// # Errors
+/// /proc can't be read, or no signal could be sent.
+pub async fn stop_pods(uids: &[&str]) -> Result<()> {
+    // If a process ends meanwhile, `kill` fails, but it has stopped the others.
+    until("the pods to stand still", TIMEOUT, async || {
+        let pids = fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+        let ours = pids.filter_map(look).filter(|found| uids.contains(&found.uid.as_str()));
+        send("STOP", &ours.map(|found| found.pid).collect::<Vec<_>>()).await.map(Polled::Done)
+    })
+    .await
 }
 
 fn look(pid: u32) -> Option<Found> {

@@ -2,6 +2,9 @@
 
 use crate::{Result, kubectl::script};
 
+/// The taint by which a user tells Kubernetes that a node is switched off.
+pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+
 /// Plugs every node in again: what an interrupted run left cut off would fail everything after it. Errors count for
 /// nothing: kind refuses to thaw a node that is not frozen.
 pub async fn heal_all() {
