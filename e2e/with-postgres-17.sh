@@ -17,6 +17,8 @@ unpack() {
   rm -rf "$FOLDER"
   mkdir -p "$FOLDER"
   tar -xOf "$IMAGE" --wildcards '*/layer.tar' | tar -x --ignore-zeros --no-same-owner --no-same-permissions -C "$FOLDER" ./usr/lib ./usr/share/postgresql
+  # With the image's own sample, every server would listen on all addresses of this machine.
+  mv "$FOLDER"/usr/share/postgresql/17/postgresql.conf.sample{.dpkg,}
   for program in "$PGHERD_PG_BIN"/*; do
     patchelf --set-interpreter "$libraries"/ld-linux* "$program"
     patchelf --force-rpath --set-rpath "$libraries" "$program"

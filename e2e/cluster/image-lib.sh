@@ -3,6 +3,22 @@
 # files, a JSON file that says how to run it, and a list of both. Sourced.
 
 IMAGES=$CACHE/images
+MIRROR=${PGHERD_DEBIAN_MIRROR:-http://deb.debian.org/debian}
+# The release files of testing and unstable expire within a week, and a mirror may lag behind.
+ACCEPT_OLD_LISTS='Acquire::Check-Valid-Until "false"'
+
+need_bootstrap() {
+  need_packages mmdebstrap debian-archive-keyring
+  [ "$EUID" = 0 ] || need_packages uidmap
+}
+
+# bootstrap_debian OPTION... SUITE OUT.tar SOURCE... : a small Debian, without documentation. need_bootstrap comes first.
+bootstrap_debian() {
+  local mode=root
+  [ "$EUID" = 0 ] || mode=unshare
+  mmdebstrap --mode=$mode --variant=essential --format=tar --aptopt="$ACCEPT_OLD_LISTS" --aptopt='Acquire::Languages "none"' \
+    --dpkgopt=path-exclude=/usr/share/{doc,man,info,locale}/'*' --customize-hook='rm -f "$1"/etc/hostname "$1"/etc/resolv.conf' "$@"
+}
 
 # docker_archive OUT NAME:TAG CONFIG-JSON LAYER.tar... : writes an archive as
 # `docker save` does, which ctr, kind and docker load all read. Atomic.

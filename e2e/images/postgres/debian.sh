@@ -1,10 +1,8 @@
 # shellcheck shell=bash
-# Where Debian has the PostgreSQL version $MAJOR. Sourced by the scripts that build images.
+# Where Debian has the PostgreSQL version $MAJOR. Sourced by the scripts that build images, after image-lib.sh.
 # shellcheck disable=SC2034 # Those scripts read the variables.
 
-MIRROR=${PGHERD_DEBIAN_MIRROR:-http://deb.debian.org/debian}
-# The release files of testing and unstable expire within a week, and a mirror may lag behind.
-ACCEPT_OLD_LISTS='Acquire::Check-Valid-Until "false"'
+FROM_SUITE=
 POSTGRES_PACKAGES=postgresql-$MAJOR,postgresql-client-$MAJOR
 SOURCES=("$MIRROR")
 case $MAJOR in
@@ -13,7 +11,7 @@ case $MAJOR in
   18) SUITE=forky ;;
   19)
     # Only the suite experimental has it, as a release candidate.
-    SUITE=sid
+    SUITE=sid FROM_SUITE=/experimental
     SOURCES+=("deb $MIRROR experimental main")
     POSTGRES_PACKAGES=postgresql-19/experimental,postgresql-client-19/experimental,libpq5/experimental
     ;;

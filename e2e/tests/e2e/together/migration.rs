@@ -107,7 +107,7 @@ kind: Pod
 metadata: {name: plain, labels: {app: plain}}
 spec:
   terminationGracePeriodSeconds: 1
-  securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+  securityContext: {runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, seccompProfile: {type: RuntimeDefault}}
   containers:
   - name: postgres
     image: localhost/pgherd-postgres:15
