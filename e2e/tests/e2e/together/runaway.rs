@@ -32,10 +32,30 @@ async fn with_512_mib_the_guard_is_never_worse_than_no_guard() -> Result<()> {
     compare(512).await
 }
 
+/// With cgroup v2 the kernel kills a whole container at once, so a comparison without the guard would show nothing.
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make test-long PARTS=cgroup-v2"]
+async fn on_request_the_guard_holds_with_cgroup_v2() -> Result<()> {
+    alone_in_namespace("e2e-runaway-v2", async |client, namespace| {
+        let cluster = start(Cluster::new(client, namespace, "guarded"), 1, 256, "Enabled").await?;
+        shell(&cluster, "guarded-0", "grep -qx 1 /sys/fs/cgroup/memory.oom.group").await?;
+        let all = workloads::list_fitting(256).into_iter().chain(workloads::list_excessive(256));
+        let mut wrong = Vec::new();
+        for workload in all.filter(|workload| workload.place == Place::Primary) {
+            let (outcome, said) = run(&cluster, &workload).await?;
+            println!("{}: {outcome:?}", workload.name);
+            wrong.extend((outcome != workload.guarded).then(|| format!("{}: {outcome:?}: {said}", workload.name)));
+        }
+        claim(wrong.is_empty(), || format!("{wrong:#?}"))?;
+        expect_reports(&cluster).await
+    })
+    .await
+}
+
 async fn compare(limit_mib: u32) -> Result<()> {
     alone_in_namespace(&format!("e2e-runaway-{limit_mib}"), async |client, namespace| {
-        let guarded = start(Cluster::new(client, namespace, "guarded"), limit_mib, "Enabled").await?;
-        let plain = start(Cluster::new(client, namespace, "plain"), limit_mib, "Disabled").await?;
+        let guarded = start(Cluster::new(client, namespace, "guarded"), 2, limit_mib, "Enabled").await?;
+        let plain = start(Cluster::new(client, namespace, "plain"), 2, limit_mib, "Disabled").await?;
         let mut wrong = Vec::new();
         for workload in workloads::list_fitting(limit_mib) {
             wrong.extend(run_in_both(&guarded, &plain, &workload).await?);
@@ -51,15 +71,19 @@ async fn compare(limit_mib: u32) -> Result<()> {
     .await
 }
 
-async fn start(cluster: Cluster, limit_mib: u32, guard: &str) -> Result<Cluster> {
+async fn start(cluster: Cluster, instances: u32, limit_mib: u32, guard: &str) -> Result<Cluster> {
     let mut manifest = read("reporting")?.pop().ok_or("the example is empty")?;
     manifest["metadata"]["name"] = json!(cluster.name);
     let (spec, memory) = (&mut manifest["spec"], format!("{limit_mib}Mi"));
-    spec["instances"] = json!(2);
+    spec["instances"] = json!(instances);
+    if let Ok(node) = std::env::var("PGHERD_E2E_NODE") {
+        spec["nodeSelector"] = json!({"kubernetes.io/hostname": node});
+        spec["tolerations"] = json!([{"key": "emulated", "operator": "Exists"}]);
+    }
     spec["resources"] = json!({"requests": {"cpu": "10m", "memory": memory}, "limits": {"memory": memory}});
     spec["postgresql"] = json!({"memoryGuard": guard, "parameters": {"wal_level": "logical"}});
     apply(&cluster.namespace, &manifest.to_string()).await?;
-    cluster.wait_ready(2).await?;
+    cluster.wait_ready(instances).await?;
     psql(&cluster.namespace, &cluster.primary().await?, "app", workloads::SETUP).await?;
     Ok(cluster)
 }
@@ -74,9 +98,10 @@ async fn run_in_both(guarded: &Cluster, plain: &Cluster, workload: &Workload) ->
 
 /// Returns the outcome, and the workload's error.
 async fn run(cluster: &Cluster, workload: &Workload) -> Result<(Outcome, String)> {
+    let instances = cluster.object().await?.spec.instances;
     let (pod, bystander) = until("a bystander in a ready cluster", TIMEOUT, async || {
         let role = if workload.place == Place::Replica { "replica" } else { "primary" };
-        let member = cluster.wait_ready(2).await?.members.into_iter().find(|member| member.role == role);
+        let member = cluster.wait_ready(instances).await?.members.into_iter().find(|member| member.role == role);
         let pod = member.ok_or("no instance has that role")?.pod;
         let is_replica = psql(&cluster.namespace, &pod, "app", "SELECT pg_is_in_recovery()").await? == "t";
         let found = psql(&cluster.namespace, &pod, "app", FIND_BYSTANDER).await?;
