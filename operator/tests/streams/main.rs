@@ -47,6 +47,7 @@ macro_rules! on_each_server {
     };
 }
 
+mod arm64;
 mod backups;
 mod bounded;
 mod busy;

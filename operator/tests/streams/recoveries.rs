@@ -49,11 +49,17 @@ impl Site {
         Self { store: minio.store().await, location: minio.location(), minio, dir }
     }
 
-    /// The data directory, or what the command says against it.
-    pub(crate) fn restore(&self, name: &str, backup: &str, flags: &[&str]) -> Result<PathBuf, String> {
-        let (file, data) = (self.dir.path().join("location.json"), self.dir.path().join(name));
+    /// Returns the file for `--location`.
+    pub(crate) fn write_location(&self, backup: &str) -> PathBuf {
+        let file = self.dir.path().join("location.json");
         let location = BackupLocation { cluster: self.location.clone(), backup_id: backup.to_owned() };
         fs::write(&file, serde_json::to_vec(&location).unwrap()).unwrap();
+        file
+    }
+
+    /// The data directory, or what the command says against it.
+    pub(crate) fn restore(&self, name: &str, backup: &str, flags: &[&str]) -> Result<PathBuf, String> {
+        let (file, data) = (self.write_location(backup), self.dir.path().join(name));
         let mut command = Command::new(self.dir.path().join("pgherd"));
         command.args(["restore", "--location"]).arg(file).arg("--target").arg(&data).args(flags);
         let output = command.arg("--pg-combinebackup").arg(program("pg_combinebackup").get_program()).output().unwrap();

@@ -4,7 +4,12 @@
 //! - `age-identity.txt`: opens `sealed`
 //! - `expected`: lines of a key and a value. `first` is a full backup of `old`; `point`, `end` and `sealed` are answers to [`SUM`].
 
-use std::{collections::HashMap, fs, path::Path, process::Command};
+use std::{
+    collections::HashMap,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 use jiff::Timestamp;
 use pgherd::commands::prune::prune;
@@ -13,7 +18,7 @@ use pgherd_core::backup::record::{ClusterLocation, EncryptionConfig};
 use serde_json::json;
 
 use crate::{
-    postgres::{hand_over, major_version, run},
+    postgres::{Postgres, hand_over, major_version, run},
     recoveries::Site,
 };
 
@@ -25,33 +30,49 @@ const SETTINGS: &str = "fsync = off\nmax_connections = 500\nmax_wal_senders = 64
 #[ignore = "needs PGHERD_RELEASED, and PostgreSQL 17 in PGHERD_PG_BIN"]
 async fn on_request_what_released_versions_stored_restores_to_the_expected_sums() {
     assert_eq!(major_version(), 17, "set PGHERD_PG_BIN");
-    let entries = fs::read_dir(std::env::var("PGHERD_RELEASED").expect("set PGHERD_RELEASED")).unwrap();
-    let releases: Vec<_> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();
-    assert!(!releases.is_empty());
-    for release in releases {
+    for release in list_releases() {
         let mut site = load(&release).await;
         run_retention(&site, "old").await;
         run_retention(&site, "sealed").await;
-        let text = fs::read_to_string(release.join("expected")).unwrap();
-        let expected: HashMap<_, _> = text.lines().filter_map(|line| line.split_once(' ')).collect();
+        let expected = read_expected(&release);
         let recoveries = [
-            ("point", "old", expected["first"], "--target-name=before-switch"),
-            ("end", "old", expected["first"], "--target-latest"),
+            ("point", "old", expected["first"].as_str(), "--target-name=before-switch"),
+            ("end", "old", expected["first"].as_str(), "--target-latest"),
             ("end", "old", "", "--target-latest"),
             ("sealed", "sealed", "", "--target-latest"),
         ];
         for (key, cluster, backup, target) in recoveries {
             site.location.cluster = cluster.to_owned();
             let data = site.restore("data", backup, &[target]).unwrap();
-            fs::write(data.join("postgresql.conf"), SETTINGS).unwrap();
-            fs::write(data.join("pg_hba.conf"), "local all all trust\n").unwrap();
-            let server = site.start("data").await;
-            let sum = String::from_utf8(run(server.client("psql").args(["-XAtc", SUM, "app"])).stdout).unwrap();
-            assert_eq!(sum.trim(), expected[key], "{}: {key} from {backup:?}", release.display());
+            let (server, sum) = start_and_sum(&site, "data").await;
+            assert_eq!(sum, expected[key], "{}: {key} from {backup:?}", release.display());
             drop(server);
             fs::remove_dir_all(data).unwrap();
         }
     }
+}
+
+pub(crate) fn list_releases() -> Vec<PathBuf> {
+    let entries = fs::read_dir(std::env::var("PGHERD_RELEASED").expect("set PGHERD_RELEASED")).unwrap();
+    let mut releases: Vec<_> = entries.map(|entry| entry.unwrap().path()).filter(|path| path.is_dir()).collect();
+    assert!(!releases.is_empty());
+    releases.sort();
+    releases
+}
+
+pub(crate) fn read_expected(release: &Path) -> HashMap<String, String> {
+    let text = fs::read_to_string(release.join("expected")).unwrap();
+    text.lines().filter_map(|line| line.split_once(' ')).map(|(key, value)| (key.into(), value.into())).collect()
+}
+
+/// Starts a server on a restored data directory, and returns it with its answer to [`SUM`].
+pub(crate) async fn start_and_sum(site: &Site, name: &str) -> (Postgres, String) {
+    let data = site.dir.path().join(name);
+    fs::write(data.join("postgresql.conf"), SETTINGS).unwrap();
+    fs::write(data.join("pg_hba.conf"), "local all,replication all trust\n").unwrap();
+    let server = site.start(name).await;
+    let sum = String::from_utf8(run(server.client("psql").args(["-XAtc", SUM, "app"])).stdout).unwrap();
+    (server, sum.trim().to_owned())
 }
 
 /// A schedule that has made none of the backups must keep them all.
@@ -64,7 +85,7 @@ async fn run_retention(site: &Site, cluster: &str) {
     assert!(done.deleted.is_empty() && done.kept > 0, "{done:?}");
 }
 
-async fn load(release: &Path) -> Site {
+pub(crate) async fn load(release: &Path) -> Site {
     let mut site = Site::new().await;
     let unpacked = run(Command::new("tar")
         .arg("xvf")
