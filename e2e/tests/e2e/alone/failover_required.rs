@@ -52,12 +52,13 @@ async fn finish(cluster: &Cluster, writer: &WriterPod, old_primary: &str) -> Res
     let source = member.source.clone().unwrap_or_default();
     println!("{old_primary} is a {} ({}: {})", member.role, source.source, source.reason);
     writer.wait_progress(50).await?;
-    check_logs(cluster, &["ERROR:  replication slot", "Some("]).await?;
+    check_logs(cluster).await?;
     check_nothing_lost(writer).await
 }
 
 /// Log collectors refuse a key that stands twice, and people are woken for an ERROR.
-async fn check_logs(cluster: &Cluster, forbidden: &[&str]) -> Result<()> {
+async fn check_logs(cluster: &Cluster) -> Result<()> {
+    let forbidden = ["ERROR:  replication slot", "Some("];
     let instances = "--selector=app.kubernetes.io/name=postgresql";
     let logs = kubectl(&cluster.namespace, &["logs", instances, "-c", "postgres", "--tail=-1"]).await?;
     let is_wrong =
@@ -70,8 +71,7 @@ async fn check_logs(cluster: &Cluster, forbidden: &[&str]) -> Result<()> {
 async fn check_story(cluster: &Cluster) -> Result<()> {
     let logs = kubectl(OPERATOR_NAMESPACE, &["logs", "deploy/pgherd", "--all-pods", "--tail=-1"]).await?;
     let story = logs.lines().filter(|line| line.contains(&cluster.namespace)).collect::<Vec<_>>().join("\n");
-    let has = |words: &&str| story.contains(words);
-    let is_told = ["FailedOver", "takes writes after a pause of"].iter().all(has);
+    let is_told = ["FailedOver", "takes writes after a pause of"].iter().all(|words| story.contains(words));
     // Any controller may warn that it has not reached a primary which is stopping.
     let mut routine = story.lines().filter(|line| line.contains(r#""level":"INFO""#));
     let is_noisy =
