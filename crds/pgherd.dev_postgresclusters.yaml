@@ -2001,6 +2001,15 @@ spec:
                 description: PostgreSQL settings.
                 nullable: true
                 properties:
+                  cacheWarming:
+                    description: |-
+                      How an instance fills its cache. `Enabled`: it reads the pages of the primary's buffers before a switchover, and after a failover
+                      or a restart. `Disabled`: only queries fill the cache. Default: `Enabled`.
+                    enum:
+                    - Enabled
+                    - Disabled
+                    nullable: true
+                    type: string
                   extensionImages:
                     description: |-
                       Images with the files of extensions that PostgreSQL's image lacks, such as pgvector. A change restarts the instances one by one.
@@ -4018,7 +4027,7 @@ spec:
                     nullable: true
                     type: string
                   detectMs:
-                    description: The time from the first sign of the failure until the failover began, in milliseconds.
+                    description: The time from the first sign of the failure, or from the beginning of a clean stop, until the failover began, in milliseconds.
                     format: int64
                     type: integer
                   divergentBytes:

@@ -42,7 +42,7 @@ pub use self::{
     platform::{DisruptionBudget, JobSettings, RunAs},
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
-    postgresql::{ExtensionImage, HbaMethod, HbaRule, MemoryGuard, Postgresql, Tls, TlsMode},
+    postgresql::{CacheWarming, ExtensionImage, HbaMethod, HbaRule, MemoryGuard, Postgresql, Tls, TlsMode},
     scripts::{Script, ScriptRun, ScriptStatus},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     standby::{Promote, Standby, StandbyStatus},

@@ -30,6 +30,20 @@ pub struct Postgresql {
     /// Whether a query that would exceed the memory limit fails alone. A change needs no restart. Default: `Enabled`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_guard: Option<MemoryGuard>,
+    /// Whether a new primary and a restarted instance warm their cache. A change needs no restart. Default: `Enabled`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cache_warming: Option<CacheWarming>,
+}
+
+/// How an instance fills its cache. `Enabled`: it reads the pages of the primary's buffers before a switchover, and after a failover
+/// or a restart. `Disabled`: only queries fill the cache. Default: `Enabled`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum CacheWarming {
+    /// The instance reads ahead of the queries.
+    #[default]
+    Enabled,
+    /// Only queries fill the cache.
+    Disabled,
 }
 
 /// What happens when queries would exceed `resources.limits.memory`. `Enabled`: the largest ones get an error, and the other

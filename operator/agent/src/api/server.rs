@@ -5,7 +5,7 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use axum::{
     Json, Router,
-    body::Body,
+    body::{Body, Bytes},
     extract::{DefaultBodyLimit, Extension, State},
     http::StatusCode,
     response::{IntoResponse, Response},
@@ -20,8 +20,8 @@ use pgherd_backup::os::set_user_timeout;
 use pgherd_core::{
     agent_api::{
         AgentError, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MAX_SCRIPT_BYTES, MigrationReport,
-        MigrationRequest, OPERATOR_CN, PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, ScriptRecord,
-        ScriptsReport, ScriptsRequest, SealRequest, UpgradeAnswer, UpgradeQuestion,
+        MigrationRequest, OPERATOR_CN, PagesRequest, PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion,
+        ScriptRecord, ScriptsReport, ScriptsRequest, SealRequest, UpgradeAnswer, UpgradeQuestion,
     },
     backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest},
     cluster::failsafe::PeerPromise,
@@ -47,7 +47,7 @@ use crate::{
     base::causes::describe_chain,
     features::{
         migration::{MigrationError, migrate},
-        scripts, upgrade,
+        scripts, upgrade, warming,
     },
     lease::promise_book::PromiseError,
     network::{
@@ -142,6 +142,8 @@ pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
         .route("/v1/upgrade-check", post(post_upgrade_check))
         .route("/v1/migration", post(post_migration))
         .route("/v1/wake", post(post_wake))
+        .route("/v1/warm", post(post_warm))
+        .route("/v1/buffered-pages", post(post_buffered_pages))
         .route("/v1/roles", post(post_roles))
         .route(tenants::PATH, post(post_roles))
         // JSON needs up to six bytes for a character.
@@ -166,6 +168,14 @@ fn check_operator(client: &ClientName) -> Result<(), Refusal> {
         Ok(())
     } else {
         Err(Refusal(StatusCode::FORBIDDEN, "only the operator may do this".to_owned()))
+    }
+}
+
+fn check_instance(client: &ClientName) -> Result<(), Refusal> {
+    if [OPERATOR_CN, REPLICATION_ROLE].contains(&client.0.as_str()) {
+        Ok(())
+    } else {
+        Err(Refusal(StatusCode::FORBIDDEN, "only the cluster's own instances may do this".to_owned()))
     }
 }
 
@@ -203,9 +213,7 @@ async fn post_promise(
     Extension(client): Extension<ClientName>,
     Json(request): Json<PromiseRequest>,
 ) -> Result<Json<PeerPromise>, Refusal> {
-    if ![OPERATOR_CN, REPLICATION_ROLE].contains(&client.0.as_str()) {
-        return Err(Refusal(StatusCode::FORBIDDEN, "only the cluster's own instances may do this".to_owned()));
-    }
+    check_instance(&client)?;
     let promise = give_promise(&agent, &request).await.map_err(|error| {
         let code = match &error {
             PromiseError::Malformed(_) => StatusCode::BAD_REQUEST,
@@ -320,6 +328,25 @@ async fn post_wake(
     read.map_err(|error| Refusal(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
     agent.wake.notify_one();
     Ok(StatusCode::NO_CONTENT)
+}
+
+async fn post_warm(
+    State(agent): State<Arc<Agent>>,
+    Extension(client): Extension<ClientName>,
+) -> Result<StatusCode, Refusal> {
+    check_operator(&client)?;
+    warming::begin(&agent).await;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn post_buffered_pages(
+    State(agent): State<Arc<Agent>>,
+    Extension(client): Extension<ClientName>,
+    Json(request): Json<PagesRequest>,
+) -> Result<Bytes, Refusal> {
+    check_instance(&client)?;
+    let list = warming::answer_replica(&agent, request).await;
+    list.map_err(|error| Refusal(StatusCode::SERVICE_UNAVAILABLE, describe_chain(&error)))
 }
 
 async fn post_roles(

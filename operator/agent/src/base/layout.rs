@@ -127,6 +127,12 @@ impl Layout {
         self.volume.join("pgherd.parameters.json")
     }
 
+    /// The list of the pages that the primary had in its buffers. It is only a hint, and may be deleted at any time.
+    #[must_use]
+    pub fn buffered_pages(&self) -> PathBuf {
+        self.volume.join("pgherd.pages")
+    }
+
     /// Why the data directory was replaced when its recovery had failed over and over, until its successor has proven itself.
     #[must_use]
     pub fn replaced_record(&self) -> PathBuf {

@@ -5,3 +5,4 @@ pub mod migration;
 pub mod pooler;
 pub mod scripts;
 pub mod upgrade;
+pub mod warming;

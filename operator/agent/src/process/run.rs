@@ -23,7 +23,7 @@ use crate::{
         status_board::Board,
         tasks::Tasks,
     },
-    features::memory_guard,
+    features::{memory_guard, warming},
     lease::{
         fencer::Fencer,
         holding::Lease,
@@ -215,6 +215,7 @@ fn start_other_tasks(agent: &Arc<Agent>, certificates: watch::Receiver<u64>) -> 
     tasks.keep("token-withdrawal", agent, token::keep_withdrawing);
     tasks.keep("catalog", agent, catalog::keep_looking);
     tasks.keep("health", agent, health::keep_checking);
+    tasks.keep("cache-warming", agent, warming::keep_warm);
     tasks.keep("metrics", agent, |agent| metrics::serve(agent, METRICS_PORT));
     tasks
 }

@@ -34,6 +34,7 @@ use crate::{
         server::Server,
         source_watch::SourceWatch,
         timeouts::Timeouts,
+        warming::WarmingState,
     },
     volume::has_room_for_another,
 };
@@ -86,6 +87,7 @@ pub struct Agent {
     pub migrating: tokio::sync::Mutex<()>,
     /// What an instance of a standby cluster knows of the source's archive.
     pub source_watch: tokio::sync::Mutex<SourceWatch>,
+    pub warming: WarmingState,
     /// Wakes the control loop.
     pub wake: Notify,
     /// An election asks for this member: ends what was waited for without need.
@@ -131,6 +133,7 @@ impl Agent {
             kept_orphans: tokio::sync::Mutex::default(),
             migrating: tokio::sync::Mutex::new(()),
             source_watch: tokio::sync::Mutex::default(),
+            warming: WarmingState::default(),
             wake: Notify::new(),
             needed: Notify::new(),
             shutdown: CancellationToken::new(),

@@ -11,3 +11,4 @@ pub mod source_watch;
 pub mod status;
 pub mod timeouts;
 pub mod vitals;
+pub mod warming;

@@ -57,3 +57,4 @@ mod timelines;
 mod unarchived;
 mod unlogged;
 mod upgrades;
+mod warming;

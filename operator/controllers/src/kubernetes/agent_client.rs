@@ -271,6 +271,11 @@ impl AgentClient {
         self.request(agent, Method::POST, "/v1/wake", Bytes::new(), STATUS_TIMEOUT).await.map(|_| ())
     }
 
+    /// `POST /v1/warm`: the agent begins to warm its cache. It answers when it is done, or else after a moment.
+    pub async fn warm(&self, agent: &AgentAddress) -> Result<(), AgentCallError> {
+        self.request(agent, Method::POST, "/v1/warm", Bytes::new(), STATUS_TIMEOUT).await.map(drop)
+    }
+
     /// `POST /v1/restore-check`, within 1 s: the answer, or that it is being looked at.
     pub async fn check_restore(
         &self,

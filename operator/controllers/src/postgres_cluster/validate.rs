@@ -84,6 +84,7 @@ impl InvalidSpec {
 ///
 /// # Errors
 /// [`InvalidSpec`] with everything that is wrong.
+#[expect(clippy::too_many_lines, reason = "it has one line for each field")]
 pub fn validate_cluster(
     cluster: &PostgresCluster,
     references: &References,
@@ -131,6 +132,7 @@ pub fn validate_cluster(
         hba,
         plain_clients: spec.tls.as_ref().is_some_and(|tls| tls.mode == Some(TlsMode::Optional)),
         memory_guard: spec.postgresql.as_ref().and_then(|postgresql| postgresql.memory_guard).unwrap_or_default(),
+        cache_warming: spec.postgresql.as_ref().and_then(|postgresql| postgresql.cache_warming).unwrap_or_default(),
         services: pods::validate_services(spec, &mut problems),
         network_policy: network_policy::validate_network_policy(spec, &mut problems),
         alt_names: spec.tls.as_ref().and_then(|tls| tls.alt_names.clone()).unwrap_or_default(),

@@ -159,6 +159,9 @@ pub struct InstanceConfig {
     /// `spec.postgresql.memoryGuard` is `Disabled`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_memory_unguarded: bool,
+    /// `spec.postgresql.cacheWarming` is `Disabled`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_warming: bool,
     /// Poolers ask this cluster for clients' password verifiers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_pooler: bool,
@@ -253,6 +256,7 @@ impl InstanceConfig {
             plain_clients: false,
             superuser_clients: false,
             is_memory_unguarded: false,
+            skips_warming: false,
             has_pooler: false,
             has_client_ca: false,
             external_passwords: Vec::new(),

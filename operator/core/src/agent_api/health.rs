@@ -78,6 +78,9 @@ pub struct Health {
     /// On a primary: the name of the application's database, if that database does not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dropped_database: Option<String>,
+    /// None if warming is turned off, and from agents up to 0.8.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warming: Option<super::Warming>,
 }
 
 /// A fault of a volume that the agent can name. A volume that is merely slow has none.

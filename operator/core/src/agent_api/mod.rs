@@ -19,6 +19,7 @@ mod slowness;
 mod standby;
 mod status;
 mod upgrade;
+mod warming;
 mod work;
 
 use serde::{Deserialize, Serialize};
@@ -51,6 +52,7 @@ pub use status::{
     UpstreamSilence, VolumeRoom,
 };
 pub use upgrade::{UpgradeAnswer, UpgradeQuestion, UpgradeReport};
+pub use warming::{PagesRequest, Warming};
 pub use work::{Work, WorkKind};
 
 /// Port of PostgreSQL, and of its poolers.

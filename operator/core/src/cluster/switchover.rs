@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt};
 
 use super::view::{ClusterView, receives, replay_lag};
 use crate::{
-    agent_api::{InstanceStatus, Phase, Standby},
+    agent_api::{InstanceStatus, Phase, Standby, Warming},
     cluster::{
         election::pod_order,
         quorum::{Unproven, find_unproven},
@@ -54,6 +54,15 @@ impl SwitchoverCause {
     #[must_use]
     pub fn awaits_slot_copies(&self) -> bool {
         matches!(self, Self::Update | Self::ScaleDown { .. })
+    }
+
+    /// For how many milliseconds the role waits until its target has warmed its cache. A node that is drained may be gone soon.
+    #[must_use]
+    pub fn warming_timeout_ms(&self) -> u64 {
+        match self {
+            Self::Drain { .. } => 10_000,
+            Self::Requested | Self::Update | Self::ClaimDeleted | Self::ScaleDown { .. } => 120_000,
+        }
     }
 }
 
@@ -140,6 +149,20 @@ pub fn decide_switchover(input: &SwitchoverInput<'_>) -> SwitchoverVerdict {
             _ => SwitchoverVerdict::Wait { why },
         },
     }
+}
+
+/// How far `target` is with warming its cache, if a switchover that could begin still waits for that. The clients of a slow primary
+/// are better off with a cold one.
+#[must_use]
+pub fn find_awaited_warming(
+    view: &ClusterView<'_>,
+    target: &str,
+    cause: &SwitchoverCause,
+    waited_ms: u64,
+) -> Option<Warming> {
+    let warming = find_status(view, target)?.health.warming?;
+    let may_wait = waited_ms < cause.warming_timeout_ms() && view.admitting_primary()?.slowness.is_none();
+    (may_wait && warming != Warming::Done).then_some(warming)
 }
 
 /// Whether a slow stop of the holder may be cut short: the voters among its `standbys` have every commit, can elect a successor, and can

@@ -2,6 +2,7 @@
 //! checksums of its pages, and the size of its WAL.
 
 pub mod amount;
+pub mod buffered_pages;
 pub mod conf;
 pub mod conf_file;
 pub mod connection;

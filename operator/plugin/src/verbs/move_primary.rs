@@ -100,7 +100,10 @@ fn judge_switchover(before: &Value, now: &Value, wanted: Option<&str>, is_answer
     match switchover.text("phase") {
         _ if now.number("status.term") > before.number("status.term") => judge_new_term(before, now, wanted),
         "Refused" | "Withdrawn" if is_answered => Err(Error::Refused(switchover.text("message").to_owned())),
-        "Waiting" if is_answered => Ok(Step::Going(switchover.text("message").to_owned())),
+        "Waiting" if is_answered => {
+            let work = describe_work(now.member(switchover.text("target"))).map(|work| format!(" ({work})"));
+            Ok(Step::Going(format!("{}{}", switchover.text("message"), work.unwrap_or_default())))
+        }
         "Running" => Ok(Step::Going(format!("{} hands over", before.text("status.primary")))),
         _ => Ok(Step::Unanswered),
     }
@@ -157,5 +160,15 @@ mod tests {
         assert_eq!(judge("old-1", None), Ok(Step::Done("old-1 is the primary".into())));
         assert_eq!(judge("old-0", None), Err(5));
         assert_eq!(judge("old-1", Some("old-2")), Err(5));
+    }
+
+    #[test]
+    fn a_move_that_waits_shows_how_far_its_target_is() {
+        let status = json!({
+            "switchover": {"phase": "Waiting", "target": "old-1", "message": "waiting"},
+            "members": [{"pod": "old-1", "message": "warming its cache: 40%"}],
+        });
+        let step = judge_switchover(&cluster(), &with(cluster(), status), None, true).unwrap();
+        assert_eq!(step, Step::Going("waiting (warming its cache: 40%)".into()));
     }
 }

@@ -232,6 +232,11 @@ impl Cluster {
         }
     }
 
+    /// Agents that start from now on look for this pod's agent on a port where nobody listens.
+    pub fn hide_agent(&mut self, pod: &str) {
+        self.ports.get_mut(pod).unwrap().1 = free_port();
+    }
+
     /// Another one at each call, as at each start.
     pub fn identity(&self, pod: &str, uid: &str) -> Identity {
         let boot_nonce = format!("nonce-{}", free_port());

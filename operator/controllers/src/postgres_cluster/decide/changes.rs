@@ -17,7 +17,7 @@ pub mod upgrade;
 
 pub use self::{
     in_place::{Check, Question},
-    memory::{Answered, ChangesMemory},
+    memory::{Answered, ChangesMemory, WarmingWait},
     plan::{PlannedAction, PlannedChanges},
     rollout::{PodResize, PodRestart},
     switchover::{Answer, Request, SwitchoverStep},

@@ -16,7 +16,7 @@ use super::{AT_ONCE_MS, ExecuteError, Round};
 use crate::{
     postgres_cluster::decide::{
         Memory,
-        changes::{Request, SwitchoverStep},
+        changes::{Request, SwitchoverStep, WarmingWait},
         routing::decide_unrouted,
     },
     telemetry::error_chain,
@@ -35,6 +35,10 @@ impl Round<'_> {
         self.done.requeue_after_ms = AT_ONCE_MS;
         let Some(seen) = self.observed.register() else { return Ok(()) };
         match step {
+            SwitchoverStep::Warm { pod } => {
+                self.ask_to_warm(pod, memory).await;
+                Ok(())
+            }
             SwitchoverStep::Begin { register, request, status } => {
                 if let Some(request) = request
                     && !self.request_stands(request).await
@@ -50,6 +54,7 @@ impl Round<'_> {
                 }
                 memory.changes.switchover_since_ms = Some(self.context.clock.now().monotonic_ms);
                 memory.changes.switchover_served_at_ms = None;
+                memory.changes.warming = None;
                 self.tell_begun(status);
                 self.done.switchover = Some(status.clone());
                 self.wake_all();
@@ -75,6 +80,14 @@ impl Round<'_> {
                 }
                 Ok(())
             }
+        }
+    }
+
+    async fn ask_to_warm(&self, pod: &str, memory: &mut Memory) {
+        let Some(address) = self.observed.pod(pod).and_then(|pod| pod.address(self.cluster)) else { return };
+        if let Err(error) = self.agents.warm(&address).await {
+            tracing::warn!(cluster = self.cluster.name, %error, "the switchover goes on without warming the cache");
+            memory.changes.warming = Some(WarmingWait::GivenUp);
         }
     }
 

@@ -10,7 +10,7 @@ use std::{
 };
 
 use pgherd_core::{
-    agent_api::{AGENT_PORT, InstanceStatus, Phase, Receiver},
+    agent_api::{AGENT_PORT, InstanceStatus, Phase, Receiver, Warming},
     cluster::{
         promotions::register_promoted,
         register::{FailoverKind, FailoverNote, Promotion, Register, Term, VoterSet},
@@ -56,11 +56,13 @@ struct Manners {
     announces: bool,
     /// It answers at all.
     answers: bool,
+    /// It accepts the request to warm its cache.
+    warms: bool,
     /// Where its WAL ends.
     lsn: u64,
 }
 
-const WELL: Manners = Manners { hands_over: true, announces: false, answers: true, lsn: 0x300_0000 };
+const WELL: Manners = Manners { hands_over: true, announces: false, answers: true, warms: true, lsn: 0x300_0000 };
 
 /// What the agent of this pod says under this register.
 fn says(register: &Register, ordinal: u32) -> InstanceStatus {
@@ -154,6 +156,7 @@ async fn serve(pki: &Pki, api: &Arc<Mutex<Api>>, net: u8, ordinal: u32, manners:
                 (200, serde_json::to_string(&status).unwrap())
             }
             "/v1/status" => (200, serde_json::to_string(&says(&register, ordinal)).unwrap()),
+            "/v1/warm" if !manners.warms => (500, String::new()),
             "/v1/seal" => (200, serde_json::to_string(&sealed(ordinal, manners.lsn)).unwrap()),
             "/v1/wake" if holds && register.handover.is_some() && !register.released && manners.hands_over => {
                 api.release();
@@ -487,4 +490,60 @@ async fn where_the_same_instance_is_chosen_in_vain_a_forced_promotion_waits_for_
     assert_eq!((holder.as_str(), shop.register().term), ("shop-2", Term(2)), "{:?}", shop.log());
     assert!(shop.api.lock().unwrap().requests.is_empty());
     assert_eq!(memory.last_failover.unwrap().forced, Some(true));
+}
+
+fn show_warming(seen: &mut Observed, warming: Warming) {
+    for status in seen.pods.iter_mut().filter_map(|pod| pod.answer.as_mut()) {
+        status.health.warming = Some(warming);
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
+async fn warming_delays_a_switchover_for_a_bounded_time_and_never_changes_its_outcome() {
+    let hangs = Warming::Reading { percent: 10 };
+    let off = "{instances: 3, storage: {size: 10Gi}, postgresql: {cacheWarming: Disabled}}";
+    for (net, spec, warms, later, is_drain, seconds) in [
+        (200, OFF, true, Warming::Done, false, 1),
+        (201, OFF, true, hangs, false, 120),
+        (202, OFF, true, hangs, true, 10),
+        (203, OFF, false, Warming::Idle, false, 1),
+        (204, off, true, hangs, false, 0),
+    ] {
+        let mut shop = Shop::new(net, spec, voters(&[1, 2], 0), [Manners { warms, ..WELL }; 3]).await;
+        if !is_drain {
+            shop.ask(keys::SWITCHOVER, "any");
+        }
+        let mut memory = Memory::default();
+        for second in 0..=seconds {
+            assert_eq!(shop.register(), held_by_0(voters(&[1, 2], 0)), "case {net} after {second} s");
+            let change = |seen: &mut Observed| {
+                seen.draining = is_drain.then(|| ["node-0".to_owned()].into());
+                // The primary renews its Lease.
+                seen.register.as_mut().unwrap().view.version.push_str(if second < seconds && second % 2 == 0 {
+                    "0"
+                } else {
+                    ""
+                });
+                show_warming(seen, if second == 0 { Warming::Idle } else { later });
+            };
+            shop.round(&mut memory, change).await.unwrap();
+        }
+        let record = memory.last_failover.unwrap();
+        assert_eq!((record.to.as_str(), record.planned), ("shop-1", Some(true)), "case {net}");
+    }
+}
+
+#[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
+async fn a_failover_does_not_wait_for_warming() {
+    let mut shop = Shop::new(205, REQUIRED, voters(&[1, 2], 1), [WELL; 3]).await;
+    shop.ask(keys::SWITCHOVER, "shop-2");
+    let mut memory = Memory::default();
+    let hangs = |seen: &mut Observed| show_warming(seen, Warming::Reading { percent: 10 });
+    shop.round(&mut memory, hangs).await.unwrap();
+    assert_eq!(shop.register().term, Term(1));
+    shop.api.lock().unwrap().release();
+    shop.round(&mut memory, hangs).await.unwrap();
+    assert_eq!(memory.last_failover.unwrap().to, "shop-1");
 }

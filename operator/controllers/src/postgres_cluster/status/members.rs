@@ -1,6 +1,6 @@
 //! One entry an instance.
 
-use pgherd_core::agent_api::{DivergentTail, Phase, SourceReport};
+use pgherd_core::agent_api::{DivergentTail, Phase, SourceReport, Warming};
 use pgherd_crds::{
     Reason,
     names::{ROLE_PRIMARY, ROLE_REPLICA},
@@ -31,6 +31,10 @@ fn build_member(input: &StatusInput<'_>, pod: &ObservedPod) -> MemberStatus {
     };
     let member = status.member.as_ref().map(|member| member.0.clone());
     let message = Some(status.message.clone()).filter(|message| !message.is_empty());
+    let message = message.or_else(|| match status.health.warming? {
+        Warming::Reading { percent } => Some(format!("warming its cache: {percent}%")),
+        Warming::Idle | Warming::Done => None,
+    });
     // A restarted agent has forgotten how the data directory was made; the status has not.
     let remembered =
         before.filter(|before| member.is_some() && before.member == member).and_then(|before| before.source.clone());

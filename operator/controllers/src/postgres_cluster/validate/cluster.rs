@@ -16,7 +16,9 @@ use pgherd_crds::{
     PostgresCluster, PostgresClusterStatus,
     names::keys,
     v1alpha1::{
-        postgres_cluster::{DisruptionBudget, MemoryGuard, ReplicaSource, Services, SynchronousMode, WritesGo},
+        postgres_cluster::{
+            CacheWarming, DisruptionBudget, MemoryGuard, ReplicaSource, Services, SynchronousMode, WritesGo,
+        },
         role::ClusterRole,
     },
 };
@@ -95,6 +97,7 @@ pub struct ValidatedCluster {
     /// `spec.tls.mode` is `Optional`.
     pub plain_clients: bool,
     pub memory_guard: MemoryGuard,
+    pub cache_warming: CacheWarming,
     /// What the Services for clients have besides.
     pub services: Services,
     /// None if the user has turned the NetworkPolicy off.

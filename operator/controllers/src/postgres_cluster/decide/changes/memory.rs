@@ -20,6 +20,8 @@ pub struct ChangesMemory {
     pub switchover_served_at_ms: Option<u64>,
     /// The planned change of the primary that waits, and since when.
     pub waiting: Option<(String, u64)>,
+    /// How that change has waited for its target's cache.
+    pub warming: Option<WarmingWait>,
     /// Since when the primary's node is being drained without another primary.
     pub drain_since_ms: Option<u64>,
     /// Since when the data of a cluster that wakes is waited for.
@@ -30,6 +32,15 @@ pub struct ChangesMemory {
     pub restore: Option<Answered<RestoreRequest, RestoreAnswer>>,
     /// What the primary said to an upgrade to a major version.
     pub upgrade: Option<Answered<(String, u32), UpgradeAnswer>>,
+}
+
+/// The wait of a switchover until its target has warmed its cache.
+#[derive(Clone, Copy, Debug)]
+pub enum WarmingWait {
+    /// It began at this time, in milliseconds of the monotonic clock.
+    Since(u64),
+    /// The target could not be asked.
+    GivenUp,
 }
 
 impl ChangesMemory {

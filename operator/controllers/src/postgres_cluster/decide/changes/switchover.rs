@@ -7,11 +7,13 @@
 use std::collections::BTreeMap;
 
 use pgherd_core::{
+    agent_api::Warming,
     cluster::{
         force::{ForceError, decide_force, is_chosen_in_vain, parse_force},
         register::Register,
         switchover::{
             RELEASE_TIMEOUT_MS, SwitchoverCause, SwitchoverInput, SwitchoverVerdict, TIMEOUT_MS, decide_switchover,
+            find_awaited_warming,
         },
         transitions::{register_handed_over, register_handover_withdrawn},
     },
@@ -19,10 +21,10 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     names::{self, keys},
-    v1alpha1::postgres_cluster::{SwitchoverPhase, SwitchoverStatus},
+    v1alpha1::postgres_cluster::{CacheWarming, SwitchoverPhase, SwitchoverStatus},
 };
 
-use super::{Action, ChangesMemory, Plan, PlanInput, PlannedAction};
+use super::{Action, ChangesMemory, Plan, PlanInput, PlannedAction, WarmingWait};
 use crate::postgres_cluster::observe::ObservedPod;
 
 /// A node that is to be drained while no replica can take over is let go after this many milliseconds: managed services
@@ -49,6 +51,8 @@ pub struct Answer {
 /// A step of a planned change of the primary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SwitchoverStep {
+    /// Ask this pod to warm its cache.
+    Warm { pod: String },
     /// Write this register, then wait for the holder.
     Begin {
         /// The register with the handover in it.
@@ -98,7 +102,7 @@ pub(super) fn plan_switchover(input: &PlanInput<'_>, memory: &mut ChangesMemory,
     match wish {
         Some(wish) if idle => plan_wish(input, wish, memory, plan),
         Some(_) => {}
-        None => memory.waiting = None,
+        None => (memory.waiting, memory.warming) = (None, None),
     }
     if busy && idle {
         plan_open_switchover(input, memory, plan);
@@ -184,12 +188,14 @@ fn barred(input: &PlanInput<'_>) -> BTreeMap<String, String> {
 fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan: &mut Plan) {
     let waited_ms = memory.waited_ms(&format!("{} {:?}", wish.cause, wish.target), input.now);
     let barred = barred(input);
+    // The time for warming must not be the reason why a request is refused.
+    let time_limit_ms = TIMEOUT_MS + if memory.warming.is_some() { wish.cause.warming_timeout_ms() } else { 0 };
     let verdict = decide_switchover(&SwitchoverInput {
         view: input.view,
         target: wish.target.as_deref(),
         barred: &barred,
         waited_ms,
-        time_limit_ms: wish.request.is_some().then_some(TIMEOUT_MS),
+        time_limit_ms: wish.request.is_some().then_some(time_limit_ms),
         awaits_slot_copies: wish.cause.awaits_slot_copies(),
     });
     let reason = wish.cause.to_string();
@@ -202,6 +208,16 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
     };
     match (verdict, wish.request) {
         (SwitchoverVerdict::Begin { target, .. }, request) => {
+            if let Some(warming) = await_warming(input, &wish.cause, &target, memory) {
+                if warming == Warming::Idle {
+                    plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Warm { pod: target }));
+                } else {
+                    let limit = wish.cause.warming_timeout_ms() / 1_000;
+                    let why = format!("waiting up to {limit} s until the cache of {target} is warm");
+                    plan.changes.switchover = Some(status(SwitchoverPhase::Waiting, Some(target), Some(why)));
+                }
+                return;
+            }
             let Some(register) = register_handed_over(input.view.register, Some(&target), &reason) else { return };
             let warning = warn_of_lost_slots(input, &target);
             let status = status(SwitchoverPhase::Running, Some(target), warning);
@@ -220,6 +236,24 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
             plan.changes.switchover = Some(status(SwitchoverPhase::Waiting, wish.target, Some(why)));
         }
     }
+}
+
+/// How far the target is, if the switchover waits for its cache.
+fn await_warming(
+    input: &PlanInput<'_>,
+    cause: &SwitchoverCause,
+    target: &str,
+    memory: &mut ChangesMemory,
+) -> Option<Warming> {
+    let now_ms = input.now.monotonic_ms;
+    let wait = memory.warming.unwrap_or(WarmingWait::Since(now_ms));
+    // The agents learn of a changed spec only later.
+    let (WarmingWait::Since(since_ms), CacheWarming::Enabled) = (wait, input.cluster.cache_warming) else {
+        return None;
+    };
+    let warming = find_awaited_warming(input.view, target, cause, now_ms.saturating_sub(since_ms))?;
+    memory.warming = Some(wait);
+    Some(warming)
 }
 
 fn warn_of_lost_slots(input: &PlanInput<'_>, target: &str) -> Option<String> {

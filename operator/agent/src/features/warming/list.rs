@@ -1,0 +1,101 @@
+//! Keeps the list of the primary's buffers current. The primary asks PostgreSQL, and a replica asks the primary's agent.
+
+use std::{error::Error, io, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use http::Method;
+use pgherd_core::{
+    agent_api::PagesRequest,
+    postgres::buffered_pages::{BufferedPages, HEADER, Listing, MAX_BYTES, MAX_EXTENTS},
+};
+use pgherd_protocol::client::{Connection, describe_refusal, read_answer};
+use tokio::{
+    fs,
+    time::{Instant, timeout},
+};
+
+use super::{STALL_TIMEOUT, WarmingError, is_calm};
+use crate::{
+    network::tls::build_client_config,
+    postgres::sql::Session,
+    state::{agent::Agent, warming::PageList},
+};
+
+/// A listing that has failed counts as if it had taken this long, so the next attempt comes after an hour.
+const COST_OF_FAILURE: Duration = Duration::from_secs(36);
+/// If the primary has failed, this instance may soon need the list that it has.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Takes the list that an earlier pod has left on the volume.
+pub(super) async fn load(agent: &Agent) -> Result<(), WarmingError> {
+    match fs::read(agent.layout.buffered_pages()).await {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        bytes => *agent.warming.list.lock().await = PageList::new(bytes?.into()),
+    }
+    Ok(())
+}
+
+/// Answers `POST /v1/buffered-pages`.
+pub(crate) async fn answer_replica(agent: &Agent, request: PagesRequest) -> Result<Bytes, WarmingError> {
+    if request.is_urgent && agent.lease.led_term().is_some() && is_calm(agent) {
+        refresh(agent, true).await?;
+    }
+    let list = agent.warming.list.lock().await;
+    Ok(if list.checksum == request.known { Bytes::new() } else { list.bytes.clone() })
+}
+
+/// Gets a newer list if there is one. With `is_urgent`, a switchover waits for it.
+pub(super) async fn refresh(agent: &Agent, is_urgent: bool) -> Result<(), WarmingError> {
+    let work = async {
+        let mut list = agent.warming.list.lock().await;
+        let known = list.checksum;
+        if agent.lease.led_term().is_some() {
+            list_own(agent, &mut list, is_urgent).await?;
+        } else if let Some(bytes) =
+            fetch(agent, PagesRequest { known, is_urgent }).await.map_err(WarmingError::Fetch)?
+        {
+            *list = PageList::new(bytes);
+        }
+        if list.checksum != known && !agent.board.status().volume_nearly_full {
+            // It is not synced. After a power failure, a damaged list is refused, or causes some needless reads.
+            fs::write(agent.layout.buffered_pages(), &list.bytes).await?;
+        }
+        Ok(())
+    };
+    timeout(STALL_TIMEOUT, work).await.unwrap_or(Err(WarmingError::Stalled))
+}
+
+async fn list_own(agent: &Agent, list: &mut PageList, is_urgent: bool) -> Result<(), WarmingError> {
+    let session = Session::connect_own(&agent.layout, "postgres", STALL_TIMEOUT).await?;
+    let counted = session.query("SELECT buffers_alloc FROM pg_stat_bgwriter", &[]).await?;
+    let allocated = counted.first().map_or(0, |row| row.get::<_, i64>(0).unsigned_abs());
+    let began = Instant::now();
+    let (listed_at, last) = list.own.unwrap_or((began, Listing::default()));
+    if !last.is_outdated(allocated, began - listed_at, is_urgent) {
+        return Ok(());
+    }
+    list.own = Some((began, Listing { took: COST_OF_FAILURE, ..last }));
+    session.execute(include_str!("prepare.sql")).await?;
+    let rows = session.query(include_str!("list.sql"), &[&(MAX_EXTENTS as i64)]).await?;
+    session.execute("ROLLBACK").await?;
+    let bytes = [HEADER, rows.first().ok_or(WarmingError::Format)?.get(0)].concat();
+    let pages = BufferedPages::parse(&bytes).ok_or(WarmingError::Format)?;
+    let listing = Listing { allocated, pages: pages.count(), is_full: pages.is_full(), took: began.elapsed() };
+    *list = PageList { own: Some((began, listing)), ..PageList::new(bytes.into()) };
+    Ok(())
+}
+
+/// None if the primary has no other list, and in a standby cluster, which has no primary.
+async fn fetch(agent: &Agent, request: PagesRequest) -> Result<Option<Bytes>, Box<dyn Error + Send + Sync>> {
+    let holder = agent.lease.known().and_then(|register| register.holder).filter(|it| it.pod != agent.identity.pod);
+    let Some((address, pod)) = holder.and_then(|holder| Some((holder.address?, holder.pod))) else { return Ok(None) };
+    let (host, port) = agent.layout.peer_agent(&agent.config().cluster, &agent.identity.namespace, &pod);
+    let tls = Arc::new(build_client_config(&agent.layout.tls())?);
+    let mut connection = timeout(CONNECT_TIMEOUT, Connection::open(tls, &host, (address, port))).await??;
+    let answer = connection.send(Method::POST, "/v1/buffered-pages", serde_json::to_vec(&request)?.into()).await?;
+    let (status, bytes) = read_answer(answer, MAX_BYTES).await?;
+    if !status.is_success() {
+        return Err(format!("{pod} answered {status} {}", describe_refusal(&bytes)).into());
+    }
+    Ok((!bytes.is_empty()).then_some(bytes))
+}
