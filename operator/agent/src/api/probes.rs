@@ -1,6 +1,7 @@
-//! Plain HTTP for the kubelet: `/livez`, `/readyz`, `/startupz`. Answers yes or no and one word, no details: anybody can ask.
+//! Plain HTTP for the kubelet: `/livez`, `/readyz`, `/startupz`; and `/stopz` for the poolers. Answers yes or no and one word, no details: anybody can ask.
 
 use std::{
+    convert::Infallible,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -10,12 +11,15 @@ use std::{
 
 use axum::{
     Router,
+    body::Body,
     extract::{Query, State},
     http::StatusCode,
     routing::get,
 };
+use futures::stream;
 use pgherd_core::agent_api::{InstanceStatus, Phase, SlowPart};
 use serde::Deserialize;
+use tokio::time::sleep;
 
 use crate::{
     network::plain::{bind_any, serve_plain},
@@ -26,6 +30,9 @@ use crate::{
 const MAX_SILENCE: Duration = Duration::from_secs(120);
 /// A replica that has heard nothing for so long (milliseconds) while somebody leads is not read from.
 const DEAF_MS: u64 = 10_000;
+
+/// A pooler has to ask again after this time, because no connection to this port lasts long.
+const LONG_POLL: Duration = Duration::from_secs(5);
 
 struct Probes {
     agent: Arc<Agent>,
@@ -48,7 +55,7 @@ pub async fn serve(agent: Arc<Agent>) {
                 tracing::warn!(error = %error, port = agent.layout.probe_port, "the probe port can't be opened")
             }
         }
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        sleep(Duration::from_secs(1)).await;
     }
 }
 
@@ -58,6 +65,7 @@ pub fn build_router(agent: Arc<Agent>) -> Router {
         .route("/startupz", get(|| async { "ok" }))
         .route("/livez", get(live))
         .route("/readyz", get(ready))
+        .route("/stopz", get(await_stop))
         .with_state(Arc::new(Probes { agent, was_read_from: AtomicBool::new(false) }))
 }
 
@@ -78,6 +86,21 @@ async fn ready(State(probes): State<Arc<Probes>>, Query(asked): Query<Asked>) ->
     };
     was_read_from.store(ready && !matches!(status.phase, Phase::Primary | Phase::HandingOver), Ordering::Relaxed);
     answer(ready && (asked.role.is_none() || status.phase == Phase::Primary))
+}
+
+/// Answers when the primary is about to stop for a switchover. The body never ends. The pooler closes the connection once its clients
+/// have finished their transactions, and the stop waits a moment for that.
+async fn await_stop(State(probes): State<Arc<Probes>>) -> Result<Body, StatusCode> {
+    let mut notice = probes.agent.stop_notice.subscribe();
+    tokio::select! {
+        _ = notice.wait_for(|is_given| *is_given) => {}
+        () = probes.agent.shutdown.cancelled() => {}
+        () = sleep(LONG_POLL) => return Err(StatusCode::NO_CONTENT),
+    }
+    Ok(Body::from_stream(stream::once(async move {
+        let _held = notice;
+        std::future::pending::<Result<&str, Infallible>>().await
+    })))
 }
 
 /// Whether Services lead to a replica. Whoever was read from goes on with what it has while nobody leads.

@@ -92,6 +92,8 @@ pub struct Agent {
     pub wake: Notify,
     /// An election asks for this member: ends what was waited for without need.
     pub needed: Notify,
+    /// Tells the poolers that a switchover is about to stop this primary. Each of them holds a receiver until its clients wait.
+    pub stop_notice: watch::Sender<bool>,
     /// Cancelled by SIGTERM.
     pub shutdown: CancellationToken,
     /// Held while a step is carried out, so that a seal request and the control loop never act at once.
@@ -136,6 +138,7 @@ impl Agent {
             warming: WarmingState::default(),
             wake: Notify::new(),
             needed: Notify::new(),
+            stop_notice: watch::Sender::new(false),
             shutdown: CancellationToken::new(),
             acting: tokio::sync::Mutex::new(()),
             name_member: || MemberId(uuid::Uuid::new_v4().to_string()),

@@ -36,8 +36,10 @@ const ROUTES_CHANGE: Duration = Duration::from_millis(700);
 /// The same wait in a deleted pod. The deletion changes several Services, for which kube-proxy updates its rules twice. The wait and the
 /// stop together stay within the two seconds that the kubelet grants even to a pod that is deleted by force.
 const ROUTES_CHANGE_AFTER_DELETION: Duration = Duration::from_millis(1_600);
-/// The last check begins this long before the stop, so that it does not delay the stop.
-const LAST_CHECK_AHEAD: Duration = Duration::from_millis(30);
+/// The transactions of pooled clients get this long to end. The other pooled clients wait meanwhile.
+const POOLERS_PAUSE: Duration = Duration::from_secs(2);
+/// The last check is repeated if the poolers have taken longer than this.
+const CHECK_HOLDS: Duration = Duration::from_millis(100);
 /// The API server must answer the last check within this time.
 const LAST_CHECK: Duration = Duration::from_secs(4);
 /// Most nodes know of a change of a Service after so long. For the others, the former primary then starts with a closed port.
@@ -100,6 +102,7 @@ pub fn show_waiting(agent: &Agent, why: &str) {
 pub async fn hand_over(agent: &Agent, term: Term, why: &str) -> Result<(), StepError> {
     agent.server.set_handing_over(true);
     let outcome = stop_and_give_up(agent, term, why).await;
+    agent.stop_notice.send_replace(false);
     agent.server.set_handing_over(false);
     outcome
 }
@@ -107,9 +110,8 @@ pub async fn hand_over(agent: &Agent, term: Term, why: &str) -> Result<(), StepE
 async fn stop_and_give_up(agent: &Agent, term: Term, why: &str) -> Result<(), StepError> {
     prepare_handover(agent, term).await?;
     agent.board.set_phase(Phase::HandingOver, why);
-    sleep(ROUTES_CHANGE - LAST_CHECK_AHEAD).await;
-    let (checked, ()) = tokio::join!(check_handover(agent, term), sleep(LAST_CHECK_AHEAD));
-    if let Err(error) = checked {
+    sleep(ROUTES_CHANGE).await;
+    if let Err(error) = pause_poolers(agent, term).await {
         agent.board.set_phase(Phase::Primary, "");
         return Err(error);
     }
@@ -150,6 +152,17 @@ fn is_asked_to_stop(agent: &Agent, register: &Register, term: Term) -> bool {
 
 fn keeps_serving(why: &str) -> StepError {
     StepError::NotYet(format!("the primary keeps serving, because {why}"))
+}
+
+/// Lets the poolers hold their clients back, if the primary is still to stop.
+async fn pause_poolers(agent: &Agent, term: Term) -> Result<(), StepError> {
+    check_handover(agent, term).await?;
+    let checked_at = Instant::now();
+    agent.stop_notice.send_replace(true);
+    if timeout(POOLERS_PAUSE, agent.stop_notice.closed()).await.is_err() {
+        tracing::info!("a pooler still has open transactions, which the stop ends");
+    }
+    if checked_at.elapsed() < CHECK_HOLDS { Ok(()) } else { check_handover(agent, term).await }
 }
 
 /// The last check before the stop. Without the API server the role could not move, and the operator may have withdrawn the request.

@@ -13,7 +13,11 @@ use pgherd_core::{
     agent_api::InstanceStatus,
     cluster::register::{Handover, Term},
 };
-use tokio::time::Instant;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::TcpStream,
+    time::Instant,
+};
 
 const TABLE: &str = "CREATE TABLE public.t (id int); INSERT INTO public.t SELECT generate_series(1, 1000)";
 
@@ -122,4 +126,32 @@ async fn an_archive_that_hangs_does_not_hold_a_stop_up() {
     let control = fs::read(pgdata.join("global/pg_control")).unwrap();
     assert_eq!(control[16..20], 1_u32.to_ne_bytes(), "it was not shut down cleanly");
     assert!(pgdata.join("pg_stat/pgstat.stat").exists(), "its statistics are lost");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pooler_is_told_before_the_stop_and_one_that_never_pauses_does_not_prevent_it() {
+    if ran_as_postgres() {
+        return;
+    }
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
+    let all = bring_up(&cluster, 2).await;
+    let client = session(&all[0], "app").await;
+    client.execute(&format!("BEGIN; {TABLE}")).await.unwrap();
+    let handover = Handover { target: Some("c-1".into()), reason: "switchover requested".into(), retirement: None };
+    cluster.register.edit(|register| register.handover = Some(handover));
+    let _pooler = loop {
+        let mut pooler = TcpStream::connect(("localhost", all[0].agent.layout.probe_port)).await.unwrap();
+        pooler.write_all(b"GET /stopz HTTP/1.1\r\nHost: pooler\r\n\r\n").await.unwrap();
+        let mut answer = [0; 12];
+        pooler.read_exact(&mut answer).await.unwrap();
+        if &answer != b"HTTP/1.1 204" {
+            assert_eq!(&answer, b"HTTP/1.1 200");
+            break pooler;
+        }
+    };
+    client.execute("SELECT pg_sleep(0.2); SET LOCAL synchronous_commit = off; COMMIT").await.unwrap();
+    wait_released(&cluster).await;
+    for instance in all {
+        instance.terminate().await;
+    }
 }

@@ -2,6 +2,7 @@
 //! primary, and while the role moves, clients wait instead of failing. The pooler of the replicas leads to those instead.
 
 pub mod console;
+mod pause;
 mod peers;
 mod primary;
 mod replicas;
@@ -30,12 +31,12 @@ use tokio::{
     process::{Child, Command},
     runtime::Handle,
     sync::watch,
-    task::JoinHandle,
     time::{sleep, timeout},
 };
 
 use self::{
     console::{await_console, await_long_clients, run_on_console},
+    pause::Pause,
     peers::{Relays, watch_peers},
     primary::Instance,
     replicas::Replicas,
@@ -57,8 +58,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 const ASK_EVERY: Duration = Duration::from_millis(50);
 /// PgBouncer starts within this.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// A primary that is asked to stop still serves for longer than this: nobody has to wait yet.
-const SERVES_STILL: Duration = Duration::from_millis(500);
 /// Nodes lead new clients to a pod that ends for so long.
 const NODES_LEARN: Duration = Duration::from_secs(1);
 /// A pod that ends serves on for so long while it has long transactions or sessions.
@@ -94,7 +93,8 @@ async fn serve() -> io::Result<ExitCode> {
     fs::create_dir_all(&folder)?;
     let mut end = pin!(await_end(signals, folder.clone()));
     let (mut relays, mut replicas) = (Relays::default(), Replicas::default());
-    let mut pooler = Pooler { pod, folder, leads_to: None, written: None, child: None, pause: None };
+    let mut pooler =
+        Pooler { pod, folder, leads_to: None, written: None, child: None, pause: None, pools_sessions: false };
     let (mut known, mut is_current) = (Register::default(), false);
     loop {
         let listed = peers.borrow_and_update().clone();
@@ -125,7 +125,7 @@ async fn serve() -> io::Result<ExitCode> {
             () = replicas.await_change(&known, &config), if !is_for_primary => {}
             Some(()) = OptionFuture::from(primary.map(Instance::await_admission)), if is_waiting => {}
             // The register tells of a crash only later, and PgBouncer turns clients away unless it is paused.
-            Some(()) = OptionFuture::from(primary.map(Instance::await_crash)), if !is_waiting => pooler.pause(false).await,
+            Some(()) = OptionFuture::from(primary.map(Instance::await_crash)), if !is_waiting => pooler.pause(None),
             () = &mut end => return pooler.end().await,
             code = pooler.ended() => {
                 tracing::error!(code, "PgBouncer ended");
@@ -160,15 +160,17 @@ struct Pooler {
     /// What PgBouncer has read.
     written: Option<(String, Certificates)>,
     child: Option<Child>,
-    /// Transactions that are under way are waited for.
-    pause: Option<JoinHandle<()>>,
+    pause: Option<Pause>,
+    /// PgBouncer runs in mode `session`.
+    pools_sessions: bool,
 }
 
 impl Pooler {
     async fn follow(&mut self, register: &Register, peers: &PoolerPeers) -> io::Result<()> {
         let Some(leader) = find_leader(register) else {
-            let is_planned = register.handover.is_some() && !register.released;
-            self.pause(is_planned).await;
+            let is_planned = register.handover.is_some() && !register.state().is_term_over();
+            let holder = register.holder.as_ref().and_then(|holder| holder.address).map(Instance::at);
+            self.pause(if is_planned { holder } else { None });
             return Ok(());
         };
         let is_new = self.leads_to.as_ref() != Some(&leader.pod);
@@ -176,7 +178,7 @@ impl Pooler {
         if let Some(address) = leader.address.filter(|_| is_new)
             && !Instance::at(address).admits_clients().await
         {
-            self.pause(false).await;
+            self.pause(None);
             return Ok(());
         }
         self.keep_settings(&leader.pod, peers).await
@@ -192,21 +194,13 @@ impl Pooler {
         Ok(())
     }
 
-    /// Clients wait from now on, once their transactions have ended.
-    async fn pause(&mut self, is_planned: bool) {
-        if self.leads_to.take().is_none() {
-            return;
+    /// Clients wait once their transactions have ended: when the `leaving` primary is about to stop, or from now on.
+    fn pause(&mut self, leaving: Option<Instance>) {
+        if self.leads_to.take().is_some() {
+            self.pause = Some(Pause::plan(self.folder.clone(), leaving, self.pools_sessions));
+        } else if let (Some(pause), None) = (&self.pause, leaving) {
+            pause.begin_now();
         }
-        if is_planned {
-            sleep(SERVES_STILL).await;
-        }
-        tracing::info!("clients wait for the next primary");
-        let folder = self.folder.clone();
-        self.pause = Some(tokio::spawn(async move {
-            if let Err(error) = run_on_console(&folder, "PAUSE").await {
-                tracing::warn!(error = %describe_chain(&error), "failed to have clients wait");
-            }
-        }));
     }
 
     /// Starts PgBouncer, or has it read its settings anew and go on.
@@ -216,7 +210,8 @@ impl Pooler {
         }
         wanted.1.write(&self.folder)?;
         fs::write(self.folder.join(settings::FILE), &wanted.0)?;
-        let was_paused = self.pause.take().inspect(JoinHandle::abort).is_some();
+        let was_paused = self.pause.take().is_some_and(Pause::end);
+        self.pools_sessions = config.pool_mode == "session";
         if self.child.is_none() {
             self.child = Some(start_pgbouncer(&self.folder).await?);
         } else {

@@ -6,12 +6,15 @@ use std::{
     time::Duration,
 };
 
+use http::StatusCode;
 use pgherd_core::agent_api::{POSTGRES_PORT, PROBE_PORT};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
+
+use crate::base::clock::poll_pause;
 
 /// An answer takes no longer.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
@@ -19,6 +22,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 const REPLICA_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A primary that serves is asked this often.
 const WATCH_EVERY: Duration = Duration::from_millis(200);
+/// Agents up to 0.8.0 don't announce their stop. They serve for longer than this after they were asked to stop.
+const OLD_AGENT_SERVES: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy)]
 pub(super) struct Instance {
@@ -32,8 +37,9 @@ impl Instance {
     }
 
     pub(super) async fn await_admission(self) {
+        let began = Instant::now();
         while !self.admits_clients().await {
-            sleep(super::ASK_EVERY).await;
+            sleep(poll_pause(began.elapsed(), super::ASK_EVERY)).await;
         }
     }
 
@@ -57,17 +63,32 @@ impl Instance {
         self.is_ready("/readyz", REPLICA_ANSWER_TIMEOUT).await
     }
 
+    /// Returns when this primary is about to stop. It then waits a moment until the returned connection is closed.
+    pub(super) async fn await_stop(self) -> Option<TcpStream> {
+        loop {
+            match self.ask("/stopz").await.ok()? {
+                (StatusCode::OK, connection) => return Some(connection),
+                (StatusCode::NO_CONTENT, _) => {}
+                _ => {
+                    sleep(OLD_AGENT_SERVES).await;
+                    return None;
+                }
+            }
+        }
+    }
+
     async fn is_ready(self, path: &str, time_limit: Duration) -> bool {
-        let ask = async {
-            let mut stream = TcpStream::connect(self.probes).await?;
-            stream
-                .write_all(format!("GET {path} HTTP/1.1\r\nHost: pooler\r\nConnection: close\r\n\r\n").as_bytes())
-                .await?;
-            let mut answer = [0; 12];
-            stream.read_exact(&mut answer).await?;
-            Ok::<bool, io::Error>(answer.ends_with(b" 200"))
-        };
-        matches!(timeout(time_limit, ask).await, Ok(Ok(true)))
+        matches!(timeout(time_limit, self.ask(path)).await, Ok(Ok((StatusCode::OK, _))))
+    }
+
+    async fn ask(self, path: &str) -> io::Result<(StatusCode, TcpStream)> {
+        let mut stream = TcpStream::connect(self.probes).await?;
+        stream
+            .write_all(format!("GET {path} HTTP/1.1\r\nHost: pooler\r\nConnection: close\r\n\r\n").as_bytes())
+            .await?;
+        let mut answer = [0; "HTTP/1.1 200".len()];
+        stream.read_exact(&mut answer).await?;
+        Ok((StatusCode::from_bytes(&answer["HTTP/1.1 ".len()..]).map_err(io::Error::other)?, stream))
     }
 }
 
