@@ -9,7 +9,7 @@ use pgherd_core::{
 };
 use tokio::sync::Notify;
 
-use crate::base::{identity::Identity, tasks::Restarts};
+use crate::base::{clock::Boottime, identity::Identity, tasks::Restarts};
 
 /// The status board; clones share it.
 #[derive(Clone, Debug)]
@@ -17,6 +17,8 @@ pub struct Board {
     status: Arc<Mutex<InstanceStatus>>,
     /// See [`Board::remark`].
     remark: Arc<Mutex<Option<String>>>,
+    /// See [`Board::note_clean_stop`].
+    stopped_at: Arc<Mutex<Option<Boottime>>>,
     updated: Arc<Notify>,
     /// They are shown in the metrics.
     pub restarts: Restarts,
@@ -111,7 +113,13 @@ impl Board {
             digest: None,
         };
         let status = Arc::new(Mutex::new(status));
-        Self { status, remark: Arc::default(), updated: Arc::default(), restarts: Restarts::default() }
+        Self {
+            status,
+            remark: Arc::default(),
+            stopped_at: Arc::default(),
+            updated: Arc::default(),
+            restarts: Restarts::default(),
+        }
     }
 
     /// A copy of the status.
@@ -122,7 +130,14 @@ impl Board {
             let separator = if status.message.is_empty() { "" } else { "; " };
             status.message = format!("{}{separator}{remark}", status.message);
         }
+        let stopped_at = *self.stopped_at.lock().unwrap_or_else(PoisonError::into_inner);
+        status.health.stopped_ms = stopped_at.map(|at| Boottime::now().millis_since(at));
         status
+    }
+
+    /// The clients have been served until now. The status tells how long ago that was, until the instance serves again.
+    pub(crate) fn note_clean_stop(&self) {
+        *self.stopped_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Boottime::now());
     }
 
     /// For a part of the agent that holds up the present step, and that must not overwrite what the step says.
@@ -161,6 +176,9 @@ impl Board {
     /// Says what the agent is doing.
     pub fn set_phase(&self, phase: Phase, message: impl Into<String>) {
         let message = message.into();
+        if matches!(phase, Phase::Primary | Phase::Replica) {
+            *self.stopped_at.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        }
         self.update(|status| {
             if status.phase != phase || status.message != message {
                 tracing::info!(phase = ?phase, detail = %message, "phase");

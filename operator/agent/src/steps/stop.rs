@@ -330,6 +330,10 @@ async fn stop_cleanly(agent: &Agent, why: &str, mode: StopMode, limit: Duration)
     let known = agent.lease.known().zip(agent.server.last_sample()).filter(|_| tenure.is_some());
     let is_replaceable = known
         .is_some_and(|(register, sample)| has_successor(&register) && may_cut_stop_short(&register, &sample.standbys));
+    let status = agent.board.status();
+    if status.admits_clients && status.is_primary && status.slowness.is_none() {
+        agent.board.note_clean_stop();
+    }
     agent.board.set_phase(Phase::Stopped, why);
     stop_in_mode(agent, mode, if is_replaceable { limit.min(agent.timeouts.stop) } else { limit }).await;
     end_tenure(agent);

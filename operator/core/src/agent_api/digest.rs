@@ -30,6 +30,7 @@ impl InstanceStatus {
             *room = VolumeRoom { size: VOLUME_STEPS, free: room.free.saturating_mul(VOLUME_STEPS) / room.size.max(1) };
         }
         steady.health.lag = steady.health.lag.map(ReplicaLag::coarse);
+        steady.health.stopped_ms = None;
         let archive = &mut steady.archive;
         archive.last_archived.iter_mut().for_each(String::clear);
         (archive.last_archived_lsn, archive.last_archived_at_ms) = (None, None);

@@ -78,6 +78,9 @@ pub struct Health {
     /// On a primary: the name of the application's database, if that database does not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dropped_database: Option<String>,
+    /// On a primary that stops cleanly, or has done so: how many milliseconds ago it stopped serving its clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stopped_ms: Option<u64>,
     /// None if warming is turned off, and from agents up to 0.8.0.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warming: Option<super::Warming>,

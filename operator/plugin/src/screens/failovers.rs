@@ -47,9 +47,7 @@ pub(super) fn draw(cluster: &Value, style: &Style) -> Vec<String> {
         let (moved, cause) = (describe_move(failover), describe_cause(failover));
         lines.extend(wrap(&format!("{at} {moved}: {cause}"), "", "  ", style.width));
         if let Some(outage) = describe_outage(failover).filter(|_| !is_planned(cluster, failover)) {
-            let stage = |(name, field)| Some(format!("{name} {}", seconds(failover.number(field)?)));
-            let stages: Option<Vec<String>> = STAGES.into_iter().map(stage).collect();
-            let stages = stages.map(|stages| format!(" ({})", stages.join(", "))).unwrap_or_default();
+            let stages = describe_stages(failover).map(|stages| format!(" ({stages})")).unwrap_or_default();
             let loss = describe_loss(failover).map(|loss| format!(", {loss}")).unwrap_or_default();
             lines.extend(style.indent(&format!("{outage}{stages}{loss}")));
             for candidate in failover.items("candidates") {
@@ -86,6 +84,15 @@ fn describe_cause(failover: &Value) -> String {
 fn describe_move(failover: &Value) -> String {
     let (from, to) = (failover.text("from"), failover.text("to"));
     if from == to { format!("{to} started again") } else { format!("{from} to {to}") }
+}
+
+/// The stages add up to the time without writes. They begin with the first sign of a failure, and the rest has passed before that.
+fn describe_stages(failover: &Value) -> Option<String> {
+    let stages = STAGES.into_iter().map(|(name, field)| Some((name, failover.number(field)?)));
+    let stages: Vec<(&str, i64)> = stages.collect::<Option<_>>()?;
+    let rest = failover.number("withoutWritesMs").unwrap_or_default() - stages.iter().map(|(_, ms)| ms).sum::<i64>();
+    let all = (rest >= 100).then_some(("unnoticed", rest)).into_iter().chain(stages);
+    Some(all.map(|(name, ms)| format!("{name} {}", seconds(ms))).collect::<Vec<_>>().join(", "))
 }
 
 fn describe_outage(failover: &Value) -> Option<String> {

@@ -19,7 +19,7 @@ pub struct LastFailover {
     pub at: String,
     /// The instances that could have become primary, and why each was chosen or not.
     pub candidates: Vec<FailoverCandidate>,
-    /// The time from the first sign of the failure until the failover began, in milliseconds.
+    /// The time from the first sign of the failure, or from the beginning of a clean stop, until the failover began, in milliseconds.
     pub detect_ms: i64,
     /// The time until enough replicas had stopped following the old primary, in milliseconds.
     pub seal_ms: i64,

@@ -28,8 +28,8 @@ impl Round<'_> {
         let (Some(promoted_at_ms), true) = (promoted_at_ms, self.is_routed(register)) else { return };
         if let Some(mut record) = build_record(register, promoted_at_ms, now_ms) {
             // The rounds can't see this, because the holder serves and stops within one of them.
-            let served_at_ms = memory.changes.switchover_served_at_ms.take().filter(|_| record.planned == Some(true));
-            let pause_ms = served_at_ms.map(|at_ms| self.context.clock.now().monotonic_ms.saturating_sub(at_ms));
+            let served = memory.changes.served_until_ms.take().filter(|(term, _)| term.next() == register.term);
+            let pause_ms = served.map(|(_, at_ms)| self.context.clock.now().monotonic_ms.saturating_sub(at_ms));
             record.without_writes_ms = pause_ms.and_then(|ms| i64::try_from(ms).ok());
             self.context.metrics.failover_took(&record);
             memory.last_failover = Some(record);

@@ -50,12 +50,17 @@ impl Round<'_> {
         seen: &LeaseView,
         reason: SuspicionReason,
         detect_ms: u64,
-        memory: &Memory,
+        memory: &mut Memory,
     ) -> Result<Option<LeaseView>, ExecuteError> {
         let now = self.context.clock.now();
         let planned = seen.register.handover.as_ref().filter(|_| reason == SuspicionReason::Released);
-        // Of a planned change this is the time that the holder took to stop.
-        let since = memory.changes.switchover_since_ms.filter(|_| planned.is_some());
+        // After a clean stop, this step is the time that the stop took. Agents up to 0.8.0 don't tell when it began.
+        let watched =
+            memory.changes.served_until_ms.filter(|(term, _)| planned.is_some() && *term == seen.register.term);
+        let stopped_ms = self.observed.holder_pod().and_then(|pod| pod.status()?.health.stopped_ms);
+        let since =
+            stopped_ms.and_then(|ms| self.observed.read_at_ms.checked_sub(ms)).or(watched.map(|(_, at_ms)| at_ms));
+        memory.changes.served_until_ms = since.map(|at_ms| (seen.register.term, at_ms));
         let (why, detect_ms) = match (planned, seen.register.confirmed_stall()) {
             (Some(handover), _) => (handover.reason.clone(), detect_ms),
             (None, Some(stall)) => (format!("the primary was stalled: {}", stall.part), stall.ms.max(detect_ms)),

@@ -53,7 +53,7 @@ impl Round<'_> {
                     return Ok(());
                 }
                 memory.changes.switchover_since_ms = Some(self.context.clock.now().monotonic_ms);
-                memory.changes.switchover_served_at_ms = None;
+                memory.changes.served_until_ms = None;
                 memory.changes.warming = None;
                 self.tell_begun(status);
                 self.done.switchover = Some(status.clone());
@@ -132,8 +132,8 @@ impl Round<'_> {
                 Ok(()) = shown.changed() => continue,
                 phase = self.observe_serving_phase() => phase,
             };
-            if phase.is_some() {
-                memory.changes.switchover_served_at_ms = Some(self.context.clock.now().monotonic_ms);
+            if let (Some(_), Some(register)) = (phase, &known) {
+                memory.changes.served_until_ms = Some((register.term, self.context.clock.now().monotonic_ms));
             }
             if let Some(register) = known.as_ref().filter(|_| !is_prepared && phase == Some(Phase::HandingOver)) {
                 self.unroute_needed_holder(register).await?;

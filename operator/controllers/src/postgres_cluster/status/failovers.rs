@@ -44,9 +44,9 @@ pub(super) fn last_failover(input: &StatusInput<'_>) -> Option<LastFailover> {
 /// primary has seen it serve for too long. The record knows of the first sign in both cases.
 fn measure_outage(input: &StatusInput<'_>, record: &LastFailover) -> Option<i64> {
     let watched = input.availability.outage_before(record.term).and_then(|outage| i64::try_from(outage.took_ms).ok());
-    // Of a switchover, `detectMs` includes the time in which the primary still served. An older record ended before this operator led.
+    // An older record ended before this operator led.
     let is_own = input.memory.last_failover.as_ref().is_some_and(|own| own.term == record.term);
-    let resumed_at = input.availability.resumed_at(record.term).filter(|_| is_own && record.planned != Some(true));
+    let resumed_at = input.availability.resumed_at(record.term).filter(|_| is_own);
     let since_first_sign = resumed_at.zip(record.at.parse::<Timestamp>().ok()).map(|(resumed_at, decided_at)| {
         record.detect_ms + record.seal_ms + (resumed_at.as_millisecond() - decided_at.as_millisecond()).max(0)
     });

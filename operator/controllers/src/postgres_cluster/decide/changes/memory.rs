@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     agent_api::{RestoreAnswer, UpgradeAnswer},
-    cluster::restore::RestoreRequest,
+    cluster::{register::Term, restore::RestoreRequest},
 };
 
 use super::rollout::RolloutMemory;
@@ -16,8 +16,8 @@ pub(super) const VALID_MS: u64 = 60_000;
 pub struct ChangesMemory {
     /// Since when the register asks the holder to stop (milliseconds of the monotonic clock).
     pub switchover_since_ms: Option<u64>,
-    /// When the holder was last seen to serve in that switchover, on the same clock.
-    pub switchover_served_at_ms: Option<u64>,
+    /// Until when the holder of this term served before its clean stop, on the same clock.
+    pub served_until_ms: Option<(Term, u64)>,
     /// The planned change of the primary that waits, and since when.
     pub waiting: Option<(String, u64)>,
     /// How that change has waited for its target's cache.
