@@ -225,6 +225,29 @@ impl Container {
         fs::write(folder.join(file), word).map_err(|error| format!("{}: {error}", folder.join(file).display()).into())
     }
 
+    /// The data directory of an instance, as this machine reaches it.
+    ///
+    /// # Errors
+    /// The container has no supervisor.
+    pub fn pgdata(&self) -> Result<PathBuf> {
+        let pid = self.pids(&[Kind::Supervisor]).pop().ok_or("the container has no first process")?;
+        Ok(format!("/proc/{pid}/root{}", pgherd_core::agent_api::paths::PGDATA).into())
+    }
+
+    /// Limits the reads a second from the disk that has the data directory, as a network volume does.
+    ///
+    /// # Errors
+    /// The data directory is on no disk, or the control group can't be written.
+    pub async fn limit_reads(&self, per_second: u32) -> Result<()> {
+        let number = run("stat", &["--format=%Hd:%Ld", &self.pgdata()?.to_string_lossy()], None).await?;
+        let device = Path::new("/sys/dev/block").join(number.trim());
+        let disk = fs::read_to_string(device.join(if device.join("partition").exists() { "../dev" } else { "dev" }))?;
+        let folder = self.cgroup_in("blkio");
+        let (file, key) =
+            if folder.join("io.max").exists() { ("io.max", "riops=") } else { ("blkio.throttle.read_iops_device", "") };
+        Ok(fs::write(folder.join(file), format!("{} {key}{per_second}", disk.trim()))?)
+    }
+
     /// Limits the container to a share of one processor, in percent; None lifts the limit.
     ///
     /// # Errors

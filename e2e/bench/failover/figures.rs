@@ -16,6 +16,8 @@ pub(crate) struct Run {
     pub(crate) gap_ms: u64,
     pub(crate) acked: u64,
     pub(crate) lost: u64,
+    /// `withoutWritesMs` of the status.
+    pub(crate) reported_ms: Option<i64>,
     pub(crate) detect_ms: Option<i64>,
     pub(crate) seal_ms: Option<i64>,
     pub(crate) promote_ms: Option<i64>,
@@ -28,6 +30,7 @@ impl Run {
             gap_ms,
             acked,
             lost,
+            reported_ms: failover.and_then(|f| f.without_writes_ms),
             detect_ms: failover.map(|f| f.detect_ms),
             seal_ms: failover.map(|f| f.seal_ms),
             promote_ms: failover.map(|f| f.promote_ms),
@@ -39,6 +42,9 @@ impl Run {
 impl fmt::Display for Run {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ms without a write, {} acknowledged, {} lost", self.gap_ms, self.acked, self.lost)?;
+        if let Some(reported) = self.reported_ms {
+            write!(f, "; the status reports {reported} ms")?;
+        }
         if let (Some(detect), Some(seal), Some(promote), Some(route)) =
             (self.detect_ms, self.seal_ms, self.promote_ms, self.route_ms)
         {

@@ -7,10 +7,13 @@ mod busy;
 mod consumer;
 mod figures;
 mod migration;
+mod pgbench;
 mod planned_move;
 mod psql;
+mod readers;
 mod reset;
 mod restore;
+mod switchovers;
 mod upgrade;
 mod ways;
 
@@ -94,6 +97,10 @@ async fn main() -> Result<()> {
     namespace::remove(NAMESPACE).await?;
     let mut wrong = figures::missed(&all);
     let parts = [
+        (switchovers::LOADED, switchovers::measure_loaded(&client, cli.runs).boxed_local()),
+        (switchovers::POOLED, switchovers::measure_pooled(&client, cli.runs).boxed_local()),
+        (readers::SMALL.0, readers::measure(&client, readers::SMALL).boxed_local()),
+        (readers::LARGE.0, readers::measure(&client, readers::LARGE).boxed_local()),
         (consumer::NAME, consumer::measure(&client, cli.runs).boxed_local()),
         (upgrade::NAME, upgrade::measure(&client).boxed_local()),
         (migration::NAME, migration::measure(&client).boxed_local()),
@@ -121,17 +128,10 @@ async fn run_once(cluster: &Cluster, way: Way) -> Result<Run> {
     let primary = cluster.primary().await?;
     let node = cluster.node_of(&primary).await?;
     psql(NAMESPACE, &primary, "app", "DROP TABLE IF EXISTS ledger, lists").await?;
-    // They would take their part of the processors from the others.
-    let pooler = way.is_pooled().then(|| json!({"mode": "Transaction"}));
-    cluster.patch(json!({"spec": {"pooler": pooler}})).await?;
     way.prepare(&node).await?;
-    let writer = if way.is_pooled() {
-        WriterPod::start_pooled(&cluster.client, NAMESPACE, &cluster.name).await?
-    } else {
-        WriterPod::start_with(&cluster.client, NAMESPACE, &cluster.name, &node, LOAD).await?
-    };
+    let writer = WriterPod::start_with(&cluster.client, NAMESPACE, &cluster.name, &node, LOAD).await?;
     let toolbox = if way.has_psql() { Some(Toolbox::start(NAMESPACE, &cluster.name).await?) } else { None };
-    let begun = writer.wait_progress(200).await?;
+    writer.wait_progress(200).await?;
     writer.reset_gap().await?;
     let happen = way.happen(cluster, &before, &primary, &node, &writer);
     let (failover, psql_gap_ms) = match &toolbox {
@@ -140,12 +140,9 @@ async fn run_once(cluster: &Cluster, way: Way) -> Result<Run> {
     };
     cluster.wait_ready(3).await?;
     let ledger = writer.wait_progress(100).await?;
-    let errors = (ledger.failed + ledger.unknown) - (begun.failed + begun.unknown);
-    if way.is_pooled() && errors > 0 {
-        return Err(format!("{errors} commits failed: {}", ledger.last_error).into());
-    }
-    let reported_ms = cluster.status().await?.last_failover.and_then(|failover| failover.without_writes_ms);
-    println!("the status reports {reported_ms:?} ms without writes, and {} logins were refused", ledger.refused_logins);
+    // The first record of a failover may lack the time without writes.
+    let failover = failover.and(cluster.status().await?.last_failover);
+    println!("{} logins were refused", ledger.refused_logins);
     writer.set_paused(true).await?;
     // Longer than a commit may take: what is under way then has ended.
     tokio::time::sleep(std::time::Duration::from_secs(4)).await;

@@ -11,10 +11,6 @@ use pgherd_e2e::{
     writer::WriterPod,
 };
 use serde_json::{Value, json};
-use std::time::Duration;
-
-/// How long a version that knows nothing of switchovers is given to show that it does.
-const ACTION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A way.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,8 +21,6 @@ pub(crate) enum Way {
     PodDeleted,
     /// The annotation.
     Switchover,
-    /// The same, seen by a client of the pooler.
-    PooledSwitchover,
     /// Three instances restart for a change of the spec.
     Rollout,
     /// A rollout for a higher `max_connections`, seen by a psql that connects anew for each write.
@@ -40,11 +34,10 @@ pub(crate) enum Way {
 }
 
 impl Way {
-    pub(crate) const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::PostmasterKilled,
         Self::PodDeleted,
         Self::Switchover,
-        Self::PooledSwitchover,
         Self::Rollout,
         Self::Raised,
         Self::Lowered,
@@ -57,7 +50,6 @@ impl Way {
             Self::PostmasterKilled => "postmaster-killed",
             Self::PodDeleted => "pod-deleted",
             Self::Switchover => "switchover",
-            Self::PooledSwitchover => "pooled-switchover",
             Self::Rollout => "rollout",
             Self::Raised => "psql-raised",
             Self::Lowered => "psql-lowered",
@@ -71,8 +63,6 @@ impl Way {
         match self {
             Self::PostmasterKilled | Self::PodDeleted => 3_000,
             Self::Switchover | Self::Rollout | Self::Raised | Self::Lowered => 1_000,
-            // Clients wait; what counts is that none fails.
-            Self::PooledSwitchover => 2_000,
             Self::NodeCut | Self::NodeCutWithLeader => 10_000,
         }
     }
@@ -84,15 +74,10 @@ impl Way {
             Self::PostmasterKilled => "1.1-11.2 s, median 4",
             Self::PodDeleted => "3.0 s; 185 s with a session left open",
             Self::Switchover => "7.3 s",
-            Self::PooledSwitchover | Self::Raised | Self::Lowered => "",
+            Self::Raised | Self::Lowered => "",
             Self::Rollout => "7.3 s, by its switchover",
             Self::NodeCut | Self::NodeCutWithLeader => "102-107 s, and 19,400 rows lost",
         }
-    }
-
-    /// The writer connects to the poolers.
-    pub(crate) fn is_pooled(self) -> bool {
-        self == Self::PooledSwitchover
     }
 
     /// The gap is that of psql.
@@ -129,12 +114,7 @@ impl Way {
                 kubectl(namespace, &["delete", "pod", primary, "--wait=false"]).await?;
                 cluster.wait_term_after(before.term, TIMEOUT).await.map(Some)
             }
-            Self::Switchover | Self::PooledSwitchover => {
-                let ask = ["annotate", "postgrescluster", &cluster.name, "pgherd.dev/switchover=any", "--overwrite"];
-                kubectl(namespace, &ask).await?;
-                let moved = cluster.wait_term_after(before.term, ACTION_TIMEOUT).await;
-                moved.map(Some).map_err(|_| "skipped: the operator does not act on pgherd.dev/switchover".into())
-            }
+            Self::Switchover => switch_over(cluster).await.map(Some),
             Self::Rollout => {
                 // Pods get another variable only with a restart.
                 let term = before.term.unwrap_or_default().to_string();
@@ -158,8 +138,19 @@ impl Way {
     }
 }
 
+pub(crate) async fn switch_over(cluster: &Cluster) -> Result<LastFailover> {
+    let term = cluster.status().await?.term;
+    let ask = ["annotate", "postgrescluster", &cluster.name, "pgherd.dev/switchover=any", "--overwrite"];
+    kubectl(&cluster.namespace, &ask).await?;
+    cluster.wait_term_after(term, TIMEOUT).await
+}
+
 /// Returns when the old primary has restarted too.
-async fn roll_out(cluster: &Cluster, before: &PostgresClusterStatus, spec: Value) -> Result<Option<LastFailover>> {
+pub(crate) async fn roll_out(
+    cluster: &Cluster,
+    before: &PostgresClusterStatus,
+    spec: Value,
+) -> Result<Option<LastFailover>> {
     cluster.patch(json!({"spec": spec})).await?;
     let moved = cluster.wait_term_after(before.term, TIMEOUT).await?;
     let wait = ["wait", "postgrescluster", &cluster.name, "--for=condition=InstancesCurrent", "--timeout=180s"];

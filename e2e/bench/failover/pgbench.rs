@@ -1,0 +1,31 @@
+//! A cluster with pgbench's tables, and a pod that runs pgbench as its client.
+
+use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, postgres::major, toolbox::Toolbox};
+use serde_json::{Value, json};
+
+const LOGIN: &str =
+    "export PGPASSWORD=$(cat /etc/app/password) PGUSER=app PGDATABASE=app PGHOST=b-rw PGCONNECT_TIMEOUT=2";
+
+pub(crate) struct Pgbench {
+    pub(crate) cluster: Cluster,
+    toolbox: Toolbox,
+}
+
+impl Pgbench {
+    /// Each step of the `scale` adds 15 MB.
+    pub(crate) async fn start(client: &kube::Client, namespace: &str, mut spec: Value, scale: u32) -> Result<Self> {
+        (spec["version"], spec["storage"]) = (json!(major().parse::<u32>()?), json!({"size": "10Gi"}));
+        let object = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {"name": "b"}, "spec": spec});
+        apply(namespace, &object.to_string()).await?;
+        let cluster = Cluster::new(client, namespace, "b");
+        cluster.wait_ready(serde_json::from_value(spec["instances"].clone())?).await?;
+        let bench = Self { cluster, toolbox: Toolbox::start(namespace, "b").await? };
+        bench.bash(&format!("pgbench -i -q -s {scale}")).await?;
+        Ok(bench)
+    }
+
+    /// Runs a script as the application.
+    pub(crate) async fn bash(&self, script: &str) -> Result<String> {
+        self.toolbox.bash(&format!("{LOGIN}\ncd /work\n{script}")).await
+    }
+}
