@@ -10,7 +10,7 @@ case ${1:-} in
     use_server garage 2.2.0
     ;;
   seaweedfs) use_server seaweedfs 4.18 ;;
-  azurite) "$CHECKOUT/e2e/stores/azurite.sh" ;;
+  azurite) "$CHECKOUT/e2e/kit/azurite.sh" ;;
   google) ;; # The tests have their own proxy, which stands before MinIO.
   *) die "the store must be versitygw, garage, seaweedfs, azurite or google, not '${1:-}'" ;;
 esac

@@ -5,7 +5,7 @@ use std::{fs, net::SocketAddr};
 use pgherd_backup::store::ObjectStore;
 use pgherd_core::backup::record::{ClusterLocation, StoreConfig};
 use pgherd_e2e::Result;
-use pgherd_test_stores::{Tls, azurite::Azurite};
+use pgherd_test_kit::{Tls, azurite::Azurite};
 use tokio::{
     io::copy_bidirectional_with_sizes,
     net::{TcpListener, TcpStream},

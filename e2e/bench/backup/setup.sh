@@ -3,7 +3,7 @@
 # root file system on standard output; all else goes to standard error.
 #   PostgreSQL 17, pgBackRest and barman-cloud: Debian packages, in one root file system, so that all use the same libraries
 #   MinIO and mc: as the local cluster has them (e2e/cluster/build.sh)
-#   Azurite: as the tests have it (e2e/stores/azurite.sh)
+#   Azurite: as the tests have it (e2e/kit/azurite.sh)
 #   WAL-RUS: from crates.io; where it can't be built, absent/wal-rus says why, and the benchmark says so too
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../../cluster/lib.sh"
@@ -71,7 +71,7 @@ try_wal_rus() {
 main() {
   need_root
   "$HERE/build.sh" --tools-only >&2
-  "$CHECKOUT/e2e/stores/azurite.sh" >&2
+  "$CHECKOUT/e2e/kit/azurite.sh" >&2
   mkdir -p "$CACHE/bench" "$CACHE/log"
   exec 9>"$CACHE/bench/setup.lock"
   flock 9

@@ -11,7 +11,7 @@ use pgherd_backup::{
     store::{Finding, MultipartUpload, ObjectStore, StoreError, check_store},
 };
 use pgherd_core::backup::record::StoreConfig;
-use pgherd_test_stores::{
+use pgherd_test_kit::{
     azurite::ACCOUNT,
     tokens::{CLIENT_ID, TENANT_ID, TokenServer},
 };

@@ -77,14 +77,12 @@ mod memory;
 mod mirror;
 mod mutations;
 mod objects;
-mod postgres;
 mod process;
 mod recoveries;
 mod recovery_plans;
 mod released;
 mod retention;
 mod second_recoveries;
-mod server;
 mod slots;
 mod stores;
 mod tablespaces;
@@ -92,13 +90,4 @@ mod virtual_hosted;
 mod wal_archive;
 mod wire;
 
-use pgherd_test_stores::proxy;
-
-/// Waits until `check` is true; fails the test after a minute.
-async fn wait_until(what: &str, mut check: impl AsyncFnMut() -> bool) {
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
-    while !check().await {
-        assert!(std::time::Instant::now() < deadline, "{what}: not within a minute");
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-    }
-}
+use pgherd_test_kit::{postgres, proxy, server, wait_until};

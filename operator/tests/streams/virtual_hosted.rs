@@ -1,6 +1,6 @@
 //! Virtual-hosted style: the bucket is a part of the host's name, and so of the name that a certificate has to have.
 
-use std::{fs, process::Command};
+use std::fs;
 
 use pgherd_backup::{
     restore::{RestoreProgress, restore_backup},
@@ -8,18 +8,17 @@ use pgherd_backup::{
     wal::{FetchOutcome, PushOutcome, fetch, push},
 };
 use pgherd_core::backup::record::{BackupLocation, StoreConfig};
-use pgherd_test_stores::name_this_test;
+use pgherd_test_kit::again;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     backups::back_up,
-    postgres::{Postgres, run, verify, workspace},
+    postgres::{Postgres, verify, workspace},
     server::{BUCKET, Brand, DOMAIN, Server},
     wal_archive::make_segments,
 };
 
-const VARIABLE: &str = "PGHERD_TEST_HOSTS";
 /// Resolves, and is in no certificate.
 const UNNAMED: &str = "unnamed";
 
@@ -27,21 +26,13 @@ on_each_server!(@s3 a_backup_a_restore_and_the_archive_find_the_bucket_in_the_ho
 
 /// Runs this test in a process of its own, for which alone the names of the store are in `/etc/hosts`: true when it has.
 fn ran_with_hosts() -> bool {
-    if std::env::var_os(VARIABLE).is_some() {
+    if again::is_second_run() {
         return false;
     }
     let dir = workspace();
     let hosts = dir.path().join("hosts");
     fs::write(&hosts, format!("127.0.0.1 localhost {DOMAIN} {BUCKET}.{DOMAIN} {UNNAMED}.{DOMAIN}\n")).unwrap();
-    let mut command = Command::new("unshare");
-    if !nix::unistd::geteuid().is_root() {
-        command.args(["--map-current-user", "--keep-caps"]);
-    }
-    command.args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/hosts && exec "$@""#]).arg(hosts);
-    command.arg(std::env::current_exe().unwrap()).arg(name_this_test());
-    let output = run(command.args(["--exact", "--include-ignored", "--nocapture"]).env(VARIABLE, "1"));
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(text.contains("1 passed"), "{text}");
+    again::run_with_mount(&["--bind", hosts.to_str().unwrap(), "/etc/hosts"], &[]);
     true
 }
 

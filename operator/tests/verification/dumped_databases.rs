@@ -10,7 +10,6 @@ use serde_json::json;
 use crate::{
     dumps::{dump, list_ids, read},
     postgres::{Postgres, run, workspace},
-    ran_as_postgres,
     server::Server,
     take,
 };
@@ -31,9 +30,6 @@ async fn download(store: &ObjectStore, location: &ClusterLocation, database: &st
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_database_with_more_tables_than_production_can_lock_is_dumped() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 16), Server::start_plain(dir.path()).await);
     server.sql(
@@ -50,9 +46,6 @@ async fn a_database_with_more_tables_than_production_can_lock_is_dumped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn bytes_that_are_not_utf8_come_back_as_they_were() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     // WIN1252 has no letter for the byte 0x81, so that can't be converted either.
@@ -82,9 +75,6 @@ async fn bytes_that_are_not_utf8_come_back_as_they_were() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failing_database_discards_neither_the_others_nor_its_own_last_dump() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.sql("CREATE DATABASE chat");

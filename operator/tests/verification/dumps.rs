@@ -17,7 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     postgres::{Postgres, run, workspace},
-    ran_as_postgres,
     server::Server,
     take, wait_until,
 };
@@ -27,7 +26,7 @@ const RECIPIENT: &str = "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73e
 /// As an argument of pg_dump, this name would be a connection string.
 const ODD: &str = "host=nowhere Größe/x";
 
-pub async fn dump(
+pub(crate) async fn dump(
     store: &ObjectStore,
     backup: &BackupLocation,
     binaries: Binaries,
@@ -52,7 +51,7 @@ pub async fn dump(
     dump_by_restore(store, &trial, &order, CancellationToken::new()).await
 }
 
-pub async fn read(
+pub(crate) async fn read(
     store: &ObjectStore,
     location: &ClusterLocation,
     record: &DumpRecord,
@@ -63,15 +62,12 @@ pub async fn read(
     read_file(store, location, (record, file), &mut bytes).await.map(|()| bytes)
 }
 
-pub async fn list_ids(store: &ObjectStore, location: &ClusterLocation) -> Vec<String> {
+pub(crate) async fn list_ids(store: &ObjectStore, location: &ClusterLocation) -> Vec<String> {
     list_dumps(store, location).await.unwrap().records.into_iter().map(|record| record.id).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dump_loads_with_pg_restore_and_one_whose_program_dies_is_not_listed() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.sql("CREATE ROLE wiki LOGIN PASSWORD 'secret'; CREATE TABLE pages AS SELECT generate_series(1, 500) id");
@@ -117,9 +113,6 @@ async fn a_dump_loads_with_pg_restore_and_one_whose_program_dies_is_not_listed()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeated_dumps_of_one_backup_delete_no_dump_of_another() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let store = minio.store().await;
@@ -139,9 +132,6 @@ async fn repeated_dumps_of_one_backup_delete_no_dump_of_another() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_encrypted_file_of_several_objects_comes_back_and_a_killed_upload_is_removed() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let store = minio.store().await;

@@ -6,7 +6,6 @@ use tokio::time::timeout;
 
 use crate::{
     postgres::{Postgres, workspace},
-    ran_as_postgres,
     restore::try_it,
     server::Server,
     take,
@@ -17,9 +16,6 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_lock_of_a_prepared_transaction_does_not_block_a_test_restore() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (mut server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.sql("ALTER SYSTEM SET max_prepared_transactions = 1");

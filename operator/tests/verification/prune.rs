@@ -24,7 +24,6 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     archive,
     postgres::{Postgres, workspace},
-    ran_as_postgres,
     server::Server,
     take,
 };
@@ -45,9 +44,6 @@ fn config(location: &ClusterLocation, keep_last: Option<u32>) -> PruneJobConfig 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retention_deletes_by_its_policy_and_says_what_goes_next() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let store = minio.store().await;
@@ -123,9 +119,6 @@ async fn run_nightly(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_backup_objects_retention_deletes_only_what_the_store_proves_to_be_its_own() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let store = minio.store().await;
@@ -160,9 +153,6 @@ async fn without_backup_objects_retention_deletes_only_what_the_store_proves_to_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_job_waits_for_a_store_that_refuses_its_first_connections() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let minio = Server::start_plain(dir.path()).await;
     let mut location = ClusterLocation { system_id: "1".to_owned(), ..minio.location() };

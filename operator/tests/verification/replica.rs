@@ -14,16 +14,12 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     archive,
     postgres::{Postgres, run, workspace},
-    ran_as_postgres,
     restore::try_it,
     server::Server,
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_is_read_once_it_has_every_earlier_commit() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (primary, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let store = minio.store().await;

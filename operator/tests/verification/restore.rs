@@ -13,18 +13,19 @@ use pgherd_backup::{
     wal::segment_name,
 };
 use pgherd_core::backup::record::{BackupLocation, ClusterLocation};
+use pgherd_test_kit::free_port;
 use tempfile::TempDir;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    postgres::{Postgres, free_port, run, workspace},
-    push_upto, ran_as_postgres,
+    postgres::{Postgres, run, workspace},
+    push_upto,
     server::Server,
     take,
 };
 
-pub async fn try_it(
+pub(crate) async fn try_it(
     store: &ObjectStore,
     location: &BackupLocation,
     statements: &[&str],
@@ -62,9 +63,6 @@ fn flip(bytes: &[u8], at: usize) -> bytes::Bytes {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_good_backup_passes_and_whatever_is_wrong_is_named() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.sql("CREATE DATABASE app");
@@ -136,9 +134,6 @@ async fn a_good_backup_passes_and_whatever_is_wrong_is_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broken_index_is_found_by_pg_amcheck() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (mut server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     server.sql("CREATE TABLE goods AS SELECT generate_series(1, 1000) AS id; CREATE INDEX broken ON goods (id)");
@@ -178,9 +173,6 @@ fn sql_in_app(server: &Postgres, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_verification_takes_nothing_from_a_publisher_and_needs_neither_small_segments_nor_a_database_postgres() {
-    if ran_as_postgres() {
-        return;
-    }
     let dir = workspace();
     let (mut server, minio) = (Postgres::create(dir.path(), "primary", 64), Server::start_plain(dir.path()).await);
     let (store, port) = (minio.store().await, free_port());

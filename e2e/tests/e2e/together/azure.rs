@@ -17,7 +17,7 @@ use pgherd_e2e::{
     store,
     wait::{Polled, until},
 };
-use pgherd_test_stores::{
+use pgherd_test_kit::{
     azurite::{ACCOUNT, Azurite, render_key},
     tokens::{CLIENT_ID, TENANT_ID, TokenServer},
 };

@@ -14,7 +14,7 @@ use pgherd_e2e::{
     postgres::psql,
     wait::{Polled, until},
 };
-use pgherd_test_stores::google::{GoogleProxy, open_bucket, render_key_file};
+use pgherd_test_kit::google::{GoogleProxy, open_bucket, render_key_file};
 use serde_json::json;
 use tokio::process::{Child, Command};
 

@@ -3,7 +3,7 @@
 use std::{fs, net::SocketAddr};
 
 use pgherd_e2e::{Result, certificates::put_certificate, cluster::Cluster, kubectl::kubectl, postgres::psql};
-use pgherd_test_stores::Tls;
+use pgherd_test_kit::Tls;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{TIMEOUT, session, wait_for},
     watched::{bring_up, connect_as_app, new_register},
 };
@@ -16,6 +16,7 @@ use pgherd_core::{
     agent_api::{InstanceConfig, Phase},
     cluster::register::{Holder, Term, VoterSet},
 };
+use pgherd_test_kit::wait_while;
 use postgres_protocol::message::frontend;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -26,9 +27,6 @@ use tokio_rustls::TlsConnector;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_primary_lets_nobody_in_until_its_voter_has_what_waited_for_it() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(new_register(1)), 2);
     let (first, second, _) = bring_up(&cluster).await;
     // Nobody is there to take over, so that a server that dies is started again in its term.
@@ -46,11 +44,7 @@ async fn a_restarted_primary_lets_nobody_in_until_its_voter_has_what_waited_for_
     let commit = tokio::spawn(async move { waiting.execute("INSERT INTO public.t VALUES (1)").await });
     let watcher = session(&first, "app").await;
     let waits = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
-    let end = Instant::now() + TIMEOUT;
-    while watcher.query(waits, &[]).await.unwrap().is_empty() {
-        assert!(Instant::now() < end, "the commit does not wait");
-        sleep(Duration::from_millis(20)).await;
-    }
+    wait_while("the commit does not wait", async || watcher.query(waits, &[]).await.unwrap().is_empty()).await;
     let postmaster = stray::postmaster(&first.agent.layout.pgdata).unwrap();
     nix::sys::signal::kill(postmaster, nix::sys::signal::Signal::SIGKILL).unwrap();
     assert!(commit.await.unwrap().is_err());
@@ -119,9 +113,6 @@ async fn come_halfway(instance: &Instance, asks: bool) -> Box<dyn ByteStream> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_promoted_primary_without_voters_stays_closed_and_says_so() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(new_register(1)), 2);
     // Who is on the way in does not give up by itself.
     cluster.config.parameters.insert("authentication_timeout".to_owned(), "600s".to_owned());

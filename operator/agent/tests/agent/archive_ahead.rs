@@ -6,10 +6,10 @@ use std::{fs, time::Duration};
 use crate::support::{
     Cluster, Instance,
     archive::{archive, ask, restore},
-    minio::{self, Minio},
     takeover::{bring_up, first_register, session},
 };
 use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, state::archive::request::Answer};
+use pgherd_test_kit::server::Server;
 use tokio::time::{Instant, sleep};
 
 /// What PostgreSQL has marked as ready, oldest first.
@@ -32,11 +32,8 @@ async fn write_segments(instance: &Instance, count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_segments_are_archived_before_they_are_asked_for_and_come_back_as_they_were() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     cluster.config.store = Some(minio.config.clone());
     cluster.config.parallelism = Some(4);
     // PostgreSQL's own archive_command fails, so that whatever is in the archive was asked for here, or not at all.
@@ -82,11 +79,8 @@ async fn the_next_segments_are_archived_before_they_are_asked_for_and_come_back_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pod_that_ends_archives_what_postgresql_did_not() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     cluster.config.store = Some(minio.config.clone());
     // PostgreSQL's own archive_command fails.
     let primary = bring_up(&cluster, 1).await.pop().unwrap();

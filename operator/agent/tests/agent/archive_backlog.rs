@@ -9,12 +9,14 @@ use pgherd_agent::{
 };
 use pgherd_backup::wal::is_archived;
 use pgherd_core::backup::record::StoreConfig;
-use pgherd_test_stores::proxy::{Fault, Proxy};
+use pgherd_test_kit::{
+    proxy::{Fault, Proxy},
+    server::Server,
+};
 
 use crate::support::{
     Cluster, Instance,
     archive::{archive, ask, restore},
-    minio::{self, Minio},
     takeover::{bring_up, claim, first_register, seal_all, session, wait_for, written},
 };
 
@@ -23,9 +25,9 @@ const SEGMENTS: usize = 40;
 const AT_ONCE: usize = 16;
 
 /// A cluster with small segments, whose `archive_command` always fails.
-async fn build_cluster(instances: u32) -> (Cluster, Minio, Proxy) {
+async fn build_cluster(instances: u32) -> (Cluster, Server, Proxy) {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), instances);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     let proxy = Proxy::start(&minio.config.endpoint);
     cluster.stand_in("#!/bin/sh\nexit 1\n");
     cluster.config.store = Some(StoreConfig { endpoint: proxy.endpoint.clone(), ..minio.config.clone() });
@@ -54,9 +56,6 @@ fn hold(proxy: &Proxy, verb: &'static str, names: &[String]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_segments_are_archived_and_fetched_at_once_with_few_requests_each() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, _minio, proxy) = build_cluster(1).await;
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let names = write_backlog(&primary).await;
@@ -91,9 +90,6 @@ async fn many_segments_are_archived_and_fetched_at_once_with_few_requests_each()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_successor_archives_the_backlog_of_a_lost_primary_although_its_checkpoint_comes_first() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, minio, proxy) = build_cluster(2).await;
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());

@@ -7,15 +7,12 @@ use pgherd_core::agent_api::Phase;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
-    Cluster, ran_as_postgres,
+    Cluster,
     takeover::{TIMEOUT, bring_up, first_register, session, wait_for},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_instance_ends_its_segment_after_a_clean_start() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     cluster.register.edit(|register| register.quorum.acks = 0);
     let parameters = [("archive_timeout", "1s"), ("checkpoint_timeout", "1h")];
@@ -41,9 +38,6 @@ async fn a_single_instance_ends_its_segment_after_a_clean_start() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_store_no_segment_is_ended_by_time() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let only = bring_up(&cluster, 1).await.remove(0);
     let shown = session(&only, "postgres").await.query("SHOW archive_timeout", &[]).await.unwrap();

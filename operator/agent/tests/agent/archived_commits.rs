@@ -6,12 +6,12 @@ use pgherd_core::{
     cluster::{register::Term, transitions::register_observed},
     postgres::timeline::TimelineId,
 };
+use pgherd_test_kit::server::Server;
 
 use crate::{
     origins::write_and_archive,
     support::{
         Cluster, Instance,
-        minio::{self, Minio},
         rough::{SAVEPOINTS, begin_batch},
         takeover::{bring_up, claim, first_register, wait_for, wait_report, wait_seal, wait_write, wake, written},
     },
@@ -21,7 +21,7 @@ use crate::{
 const INSERT: &str = "INSERT INTO public.rows SELECT generate_series(1, 20000)";
 
 /// A primary and its replica, for which commits do not wait.
-async fn start_pair() -> (Cluster, Minio, Instance, Instance) {
+async fn start_pair() -> (Cluster, Server, Instance, Instance) {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let minio = cluster.archive_to_minio().await;
     cluster.config.initdb.wal_segment_size = Some(1);
@@ -42,9 +42,6 @@ async fn record(cluster: &Cluster, primary: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_was_away_is_promoted_with_all_archived_commits_of_two_timelines() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, _minio, primary, replica) = start_pair().await;
     replica.terminate().await;
     wait_write(&primary, INSERT).await;
@@ -70,9 +67,6 @@ async fn a_replica_that_was_away_is_promoted_with_all_archived_commits_of_two_ti
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_seal_needs_no_store_and_no_session_and_replays_the_archive_unasked_only_without_a_quorum() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, mut minio, primary, replica) = start_pair().await;
     let _batch = begin_batch(&primary, &[&replica], SAVEPOINTS).await;
     replica.terminate().await;
@@ -107,9 +101,6 @@ async fn a_seal_needs_no_store_and_no_session_and_replays_the_archive_unasked_on
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_is_forced_despite_a_quorum_replays_the_archive_first() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, _minio, primary, replica) = start_pair().await;
     replica.terminate().await;
     wait_write(&primary, INSERT).await;

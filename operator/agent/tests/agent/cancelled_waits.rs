@@ -3,17 +3,14 @@
 use std::time::Duration;
 
 use crate::support::{
-    Cluster, ran_as_postgres,
+    Cluster,
     takeover::{bring_up, first_register, session, wait_for},
 };
 use pgherd_agent::{lease::store::MemoryRegister, postgres::sql::Session};
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::wait_while;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_commit_whose_wait_for_replicas_was_cancelled_is_counted() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
@@ -28,11 +25,7 @@ async fn a_commit_whose_wait_for_replicas_was_cancelled_is_counted() {
     });
     let other = session(&first, "postgres").await;
     let cancel = "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
-    let end = Instant::now() + Duration::from_secs(60);
-    while other.query(cancel, &[]).await.unwrap().is_empty() {
-        assert!(Instant::now() < end, "the commit does not wait");
-        sleep(Duration::from_millis(20)).await;
-    }
+    wait_while("the commit does not wait", async || other.query(cancel, &[]).await.unwrap().is_empty()).await;
     waiting.await.unwrap().unwrap();
     wait_for(&first, "counted", |status| status.cancelled_waits == 1).await;
     first.terminate().await;

@@ -8,15 +8,12 @@ use pgherd_agent::{
 use pgherd_core::postgres::processor::render_forget;
 
 use crate::support::{
-    Cluster, ran_as_postgres,
+    Cluster,
     takeover::{bring_up, first_register, session},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_database_that_another_version_sorted_is_named() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let session = session(&primary, "postgres").await;
@@ -46,9 +43,6 @@ async fn a_database_that_another_version_sorted_is_named() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn roles_and_databases_whose_commits_wait_for_no_replicas_disk_are_named() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let session = session(&primary, "postgres").await;
@@ -72,9 +66,6 @@ async fn roles_and_databases_whose_commits_wait_for_no_replicas_disk_are_named()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn another_kind_of_processor_is_named_only_while_it_has_trigram_indexes_that_it_has_not_built() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let session = session(&primary, "app").await;

@@ -14,7 +14,6 @@ use pgherd_core::{
 use crate::support::{
     Cluster, Instance,
     electing::wait_primary,
-    minio, ran_as_postgres,
     takeover::{
         bring_up, claim, first_register, has_aside, session, streams, wait_for, wait_report, wait_write, written,
     },
@@ -68,9 +67,6 @@ fn build_pair() -> Cluster {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_former_primary_whose_last_segment_is_destroyed_rejoins_and_reports_an_unknown_loss() {
-    if ran_as_postgres() {
-        return;
-    }
     let (tail, kept) = rejoin_with_damage(&build_pair(), &[], false).await;
     assert_eq!((kept, tail.to_lsn), (0, tail.from_lsn), "{tail:?}");
     assert!(tail.lost.is_some_and(|lost| lost.last_commit.is_none()));
@@ -79,9 +75,6 @@ async fn a_former_primary_whose_last_segment_is_destroyed_rejoins_and_reports_an
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn the_commits_in_a_truncated_segment_are_saved() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = build_pair();
     let _minio = cluster.archive_to_minio().await;
     let (tail, kept) = rejoin_with_damage(&cluster, &[ROW, ROW], true).await;
@@ -92,9 +85,6 @@ async fn the_commits_in_a_truncated_segment_are_saved() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_data_directory_stays_if_its_checkpoint_has_commits_whose_wal_is_destroyed() {
-    if ran_as_postgres() {
-        return;
-    }
     for keeps_part in [false, true] {
         let (tail, kept) = rejoin_with_damage(&build_pair(), &[ROW, &format!("{ROW}; CHECKPOINT")], keeps_part).await;
         assert_eq!((kept, tail.custody), (1, Some(Custody::DataDirectory)), "{keeps_part}");
@@ -104,9 +94,6 @@ async fn a_data_directory_stays_if_its_checkpoint_has_commits_whose_wal_is_destr
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_single_instance_starts_again_after_pg_resetwal() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     cluster.register.edit(|register| register.quorum.acks = 0);
     let only = bring_up(&cluster, 1).await.remove(0);

@@ -23,7 +23,7 @@ use pgherd_core::postgres::roles::{
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{TIMEOUT, bring_up, claim, first_register, seal_all, session, wait_for},
 };
 
@@ -61,9 +61,6 @@ async fn ask(session: &Session, query: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_application_gets_its_role_database_and_extensions_and_another_one_reads_along() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let agent = &primary.agent;
@@ -110,9 +107,6 @@ async fn an_application_gets_its_role_database_and_extensions_and_another_one_re
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ordinary_role_gets_no_power_and_disturbs_no_other() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let agent = &primary.agent;
@@ -162,9 +156,6 @@ async fn an_ordinary_role_gets_no_power_and_disturbs_no_other() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pgherds_own_roles_have_no_members_but_those_of_the_spec() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let agent = &primary.agent;
@@ -190,9 +181,6 @@ async fn pgherds_own_roles_have_no_members_but_those_of_the_spec() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn access_gives_no_more_than_the_owner_has_and_takes_back_what_is_more() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let agent = &primary.agent;
@@ -230,9 +218,6 @@ async fn access_gives_no_more_than_the_owner_has_and_takes_back_what_is_more() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rotated_password_outlives_a_failover_or_is_replaced_and_reported() {
-    if ran_as_postgres() {
-        return;
-    }
     for is_external in [false, true] {
         let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
         cluster.config.external_passwords.extend(is_external.then(|| "app".to_owned()));

@@ -4,9 +4,8 @@
 use std::time::Duration;
 
 use crate::support::{
-    Cluster, Instance, minio,
+    Cluster, Instance,
     programs::ran_with_rewind,
-    ran_as_postgres,
     takeover::{
         bring_up, claim, first_register, session, streams, wait_for, wait_without_aside, wait_write, wake, written,
     },
@@ -35,9 +34,6 @@ async fn count(instance: &Instance) -> i64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_divergent_tail_is_kept_in_the_store_and_still_shown_after_a_restart() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     // pg_rewind gets from it what the archive has yet to get.
     let minio = cluster.archive_to_minio().await;
@@ -70,9 +66,6 @@ async fn the_divergent_tail_is_kept_in_the_store_and_still_shown_after_a_restart
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_was_stopped_while_it_was_ahead_of_the_new_primary_rejoins() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
     let mut all = bring_up(&cluster, 3).await;
     let (ahead, second, first) = (all.pop().unwrap(), all.pop().unwrap(), all.pop().unwrap());

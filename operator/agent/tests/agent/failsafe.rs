@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::support::{
-    Cluster, ran_as_postgres,
+    Cluster,
     takeover::{TIMEOUT, session},
     watched::{bring_up, new_register},
 };
@@ -30,9 +30,6 @@ fn cluster(instances: u32) -> Cluster {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_goes_on_by_the_word_of_its_voter_which_does_not_seal_before_the_primary_is_gone() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = cluster(2);
     let (first, second, deadline) = bring_up(&cluster).await;
     session(&first, "app").await.execute("CREATE TABLE public.t (id int)").await.unwrap();
@@ -83,9 +80,6 @@ async fn a_primary_goes_on_by_the_word_of_its_voter_which_does_not_seal_before_t
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_voter_that_misses_one_question_is_asked_again_in_time() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = cluster(2);
     cluster.config.timings = Timings::default();
     let (first, second, deadline) = bring_up(&cluster).await;
@@ -110,9 +104,6 @@ const VOUCH: &str = r#"{"term":1,"pod":"c-0","podUid":"uid-0","forMs":5000}"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_its_voter_a_primary_does_not_go_on_and_renews_at_once_when_the_api_server_is_back() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = cluster(2);
     let (first, second, deadline) = bring_up(&cluster).await;
     second.terminate().await;
@@ -139,9 +130,6 @@ async fn without_its_voter_a_primary_does_not_go_on_and_renews_at_once_when_the_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn vouching_is_for_the_holder_alone_and_for_the_clusters_own_instances() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = cluster(2);
     let (first, second, _) = bring_up(&cluster).await;
     let root = cluster.root.path();

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::support::{THIS_PROGRAM, free_port, ran_as_postgres};
+use crate::support::{THIS_PROGRAM, free_port};
 use pgherd_agent::{
     base::{clock::Boottime, layout::Layout},
     lease::fencer::{Fencer, Heartbeat, observe_last_fence},
@@ -85,9 +85,6 @@ fn run(behaviour: &str) -> (i32, Duration) {
 
 #[test]
 fn a_stopped_agent_does_not_disarm_the_fencer_and_another_one_follows() {
-    if ran_as_postgres() {
-        return;
-    }
     let (code, took) = run("hang");
     assert_eq!(code, i32::from(EXIT_FENCED));
     // Two agents, each of which had 1.5 s.
@@ -96,9 +93,6 @@ fn a_stopped_agent_does_not_disarm_the_fencer_and_another_one_follows() {
 
 #[test]
 fn postgres_does_not_outlive_its_agent() {
-    if ran_as_postgres() {
-        return;
-    }
     let (code, _) = run("die");
     assert_eq!(code, i32::from(EXIT_AGENT_DIED));
 }

@@ -1,6 +1,6 @@
-//! A failing archive or a slot fills a real, small volume with WAL. The tests mount that volume, so they need root.
+//! A failing archive or a slot fills a real, small volume with WAL.
 
-use std::{path::Path, process::Command};
+use std::path::Path;
 
 use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
 use pgherd_backup::wal::missing_segments;
@@ -11,44 +11,26 @@ use pgherd_core::{
         timeline::{TimelineHistory, TimelineId},
     },
 };
+use pgherd_test_kit::{again, server::Server};
 
 use crate::support::{
     Cluster, Instance,
     archive::CLIENT,
-    minio::{self, Minio},
-    ran_as_postgres_with,
     takeover::{bring_up, first_register, session, wait_for, wait_write, written},
 };
 
 const VOLUME: &str = "PGHERD_TEST_SMALL_VOLUME";
 const SEGMENT: u64 = 16 << 20;
 
-/// A file system of 200 MiB, for as long as this value lives.
-struct SmallVolume(tempfile::TempDir);
-
-impl SmallVolume {
-    fn mount() -> Self {
-        let folder = tempfile::tempdir_in("/tmp").unwrap();
-        let mount = Command::new("mount").args(["-t", "tmpfs", "-o", "size=200m", "tmpfs"]).arg(folder.path()).status();
-        assert!(mount.unwrap().success(), "only root can mount a small volume");
-        Self(folder)
-    }
-}
-
-impl Drop for SmallVolume {
-    fn drop(&mut self) {
-        let unmounted = Command::new("umount").arg("--lazy").arg(self.0.path()).status();
-        assert!(unmounted.is_ok_and(|status| status.success()) || std::thread::panicking());
-    }
-}
-
-/// Runs the test again as the user `postgres`, with [`VOLUME`] set. True when that was done.
+/// Runs the test again with a file system of 200 MiB at [`VOLUME`]. True when that was done.
 fn ran_on_small_volume() -> bool {
-    if std::env::var_os(VOLUME).is_some() {
-        return ran_as_postgres_with(&[]);
+    if again::is_second_run() {
+        return false;
     }
-    let (volume, shared) = (SmallVolume::mount(), tempfile::tempdir_in("/tmp").unwrap());
-    ran_as_postgres_with(&[minio::share(shared.path()), (VOLUME, volume.0.path().display().to_string())])
+    let folder = tempfile::tempdir_in("/tmp").unwrap();
+    let path = folder.path().to_str().unwrap();
+    again::run_with_mount(&["-t", "tmpfs", "-o", "size=200m", "tmpfs", path], &[(VOLUME, path.to_owned())]);
+    true
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,7 +43,7 @@ async fn a_full_instance_archives_its_wal_and_starts_once_the_store_works_again(
     register.edit(|register| register.quorum.acks = 0);
     let mut cluster = Cluster::within(Path::new(&std::env::var(VOLUME).unwrap()), register, 1);
     let elsewhere = tempfile::tempdir_in("/tmp").unwrap();
-    let mut minio = Minio::start(elsewhere.path()).await;
+    let mut minio = Server::start_minio(elsewhere.path()).await;
     cluster.stand_in(CLIENT);
     cluster.config.store = Some(minio.config.clone());
     let only = bring_up(&cluster, 1).await.remove(0);

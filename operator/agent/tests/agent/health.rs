@@ -20,7 +20,7 @@ use tokio::{
 };
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{bring_up, first_register, session, wait_for},
 };
 
@@ -50,9 +50,6 @@ fn is_current(status: &InstanceStatus) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_whose_replay_is_blocked_names_the_cause_and_takes_no_clients() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = build_cluster(2);
     cluster.config.parameters.insert("max_standby_streaming_delay".into(), "-1".into());
     cluster.config.max_replica_lag_ms = Some(3_000);
@@ -91,9 +88,6 @@ async fn a_replica_whose_replay_is_blocked_names_the_cause_and_takes_no_clients(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_that_was_killed_is_reported_after_the_restart() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let victim = session(&primary, "app").await;
@@ -109,9 +103,6 @@ async fn a_process_that_was_killed_is_reported_after_the_restart() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_wrong_password_is_not_taken_for_a_client_without_tls() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let port = primary.agent.layout.postgres_port;
@@ -132,9 +123,6 @@ async fn a_wrong_password_is_not_taken_for_a_client_without_tls() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn an_error_that_repeats_for_a_minute_is_reported_while_the_primary_serves() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let (password, away) = (cluster.root.path().join("app/password"), cluster.root.path().join("password"));

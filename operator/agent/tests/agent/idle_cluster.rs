@@ -6,7 +6,6 @@ use pgherd_core::{agent_api::Phase, cluster::register::VoterSet};
 use crate::support::{
     Cluster, Instance,
     electing::wait_primary,
-    ran_as_postgres,
     takeover::{bring_up, first_register, session, wait_for, wait_write},
 };
 
@@ -43,18 +42,12 @@ async fn elect_former_primary(statement: &str) -> Result<(), String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_instance_that_has_missed_a_term_without_commits_is_elected() {
-    if ran_as_postgres() {
-        return;
-    }
     elect_former_primary("BEGIN; INSERT INTO public.rows VALUES (2); ROLLBACK").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn one_commit_or_one_prepared_transaction_blocks_that_election() {
-    if ran_as_postgres() {
-        return;
-    }
     let insert = "INSERT INTO public.rows VALUES (2)";
     for rest in [
         format!("{insert}; ANALYZE public.rows; COMMIT"),

@@ -15,12 +15,11 @@ use pgherd_agent::{
     postgres::{binaries::Binaries, sql::Session},
 };
 use pgherd_core::agent_api::{Bootstrap, HbaEntry, Phase, RecoveryTarget};
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::{server::Server, wait_while};
 
 use crate::support::{
     Cluster, Instance, free_port,
-    minio::{self, Minio},
-    takeover::{TIMEOUT, bring_up, first_register, session, wait_for},
+    takeover::{bring_up, first_register, session, wait_for},
 };
 
 /// A server as somebody else runs it; stopped when dropped.
@@ -76,9 +75,9 @@ impl Drop for Source {
 const PUBLISHER: &str = "127.88.0.1";
 
 /// A cluster of one instance that is to be made of this archive.
-pub(crate) async fn import_of(tar: Vec<u8>) -> (Cluster, Minio) {
+pub(crate) async fn import_of(tar: Vec<u8>) -> (Cluster, Server) {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     minio.store().await.put("old.tar", Bytes::from(tar)).await.unwrap();
     let (store, key) = (minio.config.clone(), "old.tar".to_owned());
     cluster.config.bootstrap = Bootstrap::Import { store, key, target: RecoveryTarget::Latest };
@@ -91,9 +90,6 @@ async fn ask(instance: &Instance, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_source_with_large_segments_and_a_subscription_becomes_a_cluster_that_takes_nothing_from_its_publisher() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let root = tempfile::tempdir_in("/tmp").unwrap();
     let (source, port) = (Source::create(root.path(), 64), free_port());
     let subscribe = format!(
@@ -123,9 +119,6 @@ async fn a_source_with_large_segments_and_a_subscription_becomes_a_cluster_that_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_lets_nobody_in_ends_the_import_with_its_own_words() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let closed = "UPDATE pg_database SET datcollate = 'de_DE.UTF-8', datctype = 'de_DE.UTF-8'";
     let root = tempfile::tempdir_in("/tmp").unwrap();
     let source = Source::create(root.path(), 16);
@@ -139,9 +132,6 @@ async fn a_server_that_lets_nobody_in_ends_the_import_with_its_own_words() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_without_the_database_postgres_gets_one() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let root = tempfile::tempdir_in("/tmp").unwrap();
     let source = Source::create(root.path(), 16);
     source.sql("template1", "DROP DATABASE postgres").await;
@@ -165,9 +155,6 @@ fn logs_in(instance: &Instance, role: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_other_than_on_the_source_is_said_by_name() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let root = tempfile::tempdir_in("/tmp").unwrap();
     let source = Source::create(root.path(), 16);
     for (file, text) in [
@@ -220,11 +207,7 @@ async fn what_is_other_than_on_the_source_is_said_by_name() {
     cluster.config.hba =
         vec![HbaEntry { database: entry("all"), user: entry("all"), address: entry("all"), method: entry("md5") }];
     new.config.send_replace(Arc::new(cluster.config.clone()));
-    let end = Instant::now() + TIMEOUT;
-    while !logs_in(&new, "old") {
-        assert!(Instant::now() < end, "md5 does not let it in");
-        sleep(Duration::from_millis(50)).await;
-    }
+    wait_while("md5 does not let it in", async || !logs_in(&new, "old")).await;
     assert!(logs_in(&new, "new"), "it is asked by SCRAM");
     assert!(catalog::observe(&new.agent).await.unwrap().closed.roles.is_empty());
     new.terminate().await;
@@ -232,9 +215,6 @@ async fn what_is_other_than_on_the_source_is_said_by_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_keeps_no_partial_segment_of_its_source_for_the_archive() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let root = tempfile::tempdir_in("/tmp").unwrap();
     let mut tar = Source::create(root.path(), 1).into_tar_with(&["--no-manifest"]);
     // PostgreSQL makes such a file only of a segment that is not marked as archived. Swapping two letters of the mark's name keeps the

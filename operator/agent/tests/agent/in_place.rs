@@ -15,13 +15,13 @@ use pgherd_core::{
     },
     postgres::timeline::TimelineId,
 };
+use pgherd_test_kit::server::Server;
 
 use crate::{
     restores::back_up,
     support::{
         Cluster, Instance,
         archive::CLIENT,
-        minio::{self, Minio},
         restoring::{has_ended, operate, request},
         takeover::{bring_up, first_register, has_aside, session, streams, wait_for, wait_write},
     },
@@ -40,9 +40,9 @@ fn prepare(instances: u32) -> Cluster {
 }
 
 /// A cluster with a backup of the empty table `marks`.
-async fn start(instances: u32) -> (Cluster, Minio, Vec<Instance>) {
+async fn start(instances: u32) -> (Cluster, Server, Vec<Instance>) {
     let mut cluster = prepare(instances);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     cluster.config.store = Some(minio.config.clone());
     let all = bring_up(&cluster, instances as usize).await;
     operate(&cluster, &[&all[0]], None, |register| register.timeline.is_some()).await.unwrap();
@@ -75,7 +75,7 @@ async fn restore(cluster: &Cluster, primary: &Instance, request: &RestoreRequest
 }
 
 /// Flips a bit in the middle of the backup's data, which no check before the stop reads. A second call mends it.
-async fn flip_a_bit(minio: &Minio, instance: &Instance) {
+async fn flip_a_bit(minio: &Server, instance: &Instance) {
     let (store, root) = (minio.store().await, own_location(&instance.agent).unwrap().root());
     let objects = store.list(&format!("{root}/base/")).await.unwrap();
     let (key, _) = objects.into_iter().find(|(key, _)| key.ends_with("/base.tar.zst.0000")).unwrap();
@@ -87,9 +87,6 @@ async fn flip_a_bit(minio: &Minio, instance: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_was_replaced() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, minio, mut all) = start(2).await;
     let (replica, primary) = (all.pop().unwrap(), all.pop().unwrap());
     let members = [&primary, &replica].map(|instance| instance.agent.board.status().member);
@@ -126,9 +123,6 @@ async fn a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_back() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, _minio, mut all) = start(1).await;
     let primary = all.pop().unwrap();
     let (first, second) = (mark(&primary, "a").await, mark(&primary, "b").await);
@@ -160,9 +154,6 @@ async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_b
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_is_killed_in_its_last_moment_still_ends_at_its_target_on_a_new_timeline() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, _minio, mut all) = start(1).await;
     let primary = all.pop().unwrap();
     let killed = request("killed", mark(&primary, "a").await);
@@ -187,9 +178,6 @@ async fn a_restore_that_is_killed_in_its_last_moment_still_ends_at_its_target_on
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_time_that_an_earlier_restore_left_behind_gives_the_data_of_that_time() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, _minio, mut all) = start(1).await;
     let primary = all.pop().unwrap();
     let too_early = mark(&primary, "a").await;
@@ -224,9 +212,6 @@ async fn a_time_that_an_earlier_restore_left_behind_gives_the_data_of_that_time(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recovery_is_refused_before_the_download_for_later_data_of_its_own_or_another_major_version() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (_first, minio, mut all) = start(1).await;
     let original = all.pop().unwrap();
     let from = BackupLocation { cluster: own_location(&original.agent).unwrap(), backup_id: String::new() };

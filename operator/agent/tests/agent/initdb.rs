@@ -6,15 +6,12 @@ use pgherd_agent::{lease::store::MemoryRegister, postgres::binaries::Binaries};
 use pgherd_core::agent_api::{InitdbOptions, Phase};
 
 use crate::support::{
-    Cluster, ran_as_postgres,
+    Cluster,
     takeover::{first_register, session, wait_for},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_locale_that_is_not_there_is_told_and_a_corrected_one_makes_the_cluster() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     cluster.register.edit(|register| register.quorum.acks = 0);
     let locale = |text: &str| Some(text.to_owned());
@@ -44,9 +41,6 @@ async fn a_locale_that_is_not_there_is_told_and_a_corrected_one_makes_the_cluste
 
 #[tokio::test]
 async fn initdb_uses_no_huge_pages_from_version_16_on() {
-    if ran_as_postgres() {
-        return;
-    }
     let (binaries, data) = (Binaries::observe().unwrap(), tempfile::tempdir().unwrap());
     binaries.run_initdb(&["--no-sync", "--locale=C", data.path().to_str().unwrap()]).await.unwrap();
     let conf = std::fs::read_to_string(data.path().join("postgresql.conf")).unwrap();

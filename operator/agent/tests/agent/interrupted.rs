@@ -9,6 +9,7 @@ use pgherd_core::{
     backup::record::BackupLocation,
     cluster::register::{Register, VoterSet},
 };
+use pgherd_test_kit::server::Server;
 use tokio::{
     io::{AsyncReadExt, copy},
     net::{TcpListener, TcpStream},
@@ -19,7 +20,6 @@ use crate::{
     support::{
         Cluster, Instance,
         archive::CLIENT,
-        minio::{self, Minio},
         takeover::{bring_up, first_register, session, streams, wait_for, wait_write},
     },
 };
@@ -48,14 +48,14 @@ fn prepare(instances: u32) -> Cluster {
 struct Source {
     primary: Instance,
     segments: Vec<String>,
-    minio: Minio,
+    minio: Server,
     _cluster: Cluster,
 }
 
 impl Source {
     async fn start() -> Self {
         let mut cluster = prepare(1);
-        let minio = Minio::start(cluster.root.path()).await;
+        let minio = Server::start_minio(cluster.root.path()).await;
         cluster.config.store = Some(minio.config.clone());
         let primary = bring_up(&cluster, 1).await.pop().unwrap();
         wait_write(&primary, "CREATE TABLE public.rows (id int)").await;
@@ -118,9 +118,6 @@ async fn finish(instance: Instance) -> (i64, bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_kill_during_the_replay_the_backup_is_not_fetched_again_although_a_newer_one_has_come() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let source = Source::start().await;
     let (copy, instance) = source.begin_copy(4).await;
     let shows_progress = |done, total| done > 0 && Some(done) < total;
@@ -138,9 +135,6 @@ async fn after_a_kill_during_the_replay_the_backup_is_not_fetched_again_although
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replay_begins_anew_for_another_target_or_without_its_signal_file() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let source = Source::start().await;
     for (point, loses_signal, rows) in [("1", false, 1), ("4", true, 4)] {
         let (mut copy, instance) = source.begin_copy(4).await;
@@ -159,9 +153,6 @@ async fn a_replay_begins_anew_for_another_target_or_without_its_signal_file() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_server_that_keeps_getting_killed_and_a_store_that_is_away_cost_no_download() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut source = Source::start().await;
     let (copy, instance) = source.begin_copy(2).await;
     let pgdata = instance.agent.layout.pgdata.clone();
@@ -217,11 +208,8 @@ async fn start_stalling_proxy(endpoint: &str) -> String {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_continues_the_download_of_its_backup_although_a_newer_one_has_come() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = prepare(2);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     cluster.config = InstanceConfig {
         store: Some(minio.config.clone()),
         replica_source: ReplicaSourcePolicy::Backup,

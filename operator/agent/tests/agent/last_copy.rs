@@ -20,7 +20,7 @@ use pgherd_core::{
 };
 
 use crate::support::{
-    Cluster, Instance, minio, ran_as_postgres,
+    Cluster, Instance,
     takeover::{
         bring_up, claim, first_register, has_aside, session, streams, wait_for, wait_report, wait_seal, wait_write,
         wake, written,
@@ -86,9 +86,6 @@ fn dismiss(instance: &Instance, tail: &DivergentTail) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_data_directory_whose_commits_were_saved_nowhere_stays_until_they_are_given_up() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster();
     let [first, second] = bring_up_pair(&cluster).await;
     outrun(&first, &second).await;
@@ -110,9 +107,6 @@ async fn a_data_directory_whose_commits_were_saved_nowhere_stays_until_they_are_
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_data_directory_goes_once_a_repaired_store_has_its_commits() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = build_cluster();
     let mut minio = cluster.archive_to_minio().await;
     let [first, second] = bring_up_pair(&cluster).await;
@@ -138,9 +132,6 @@ async fn a_data_directory_goes_once_a_repaired_store_has_its_commits() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_later_failover_leaves_the_copy_of_earlier_lost_commits_alone() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let [first, second] = bring_up_pair(&cluster).await;
     let (mut copies, mut tails) = (Vec::new(), Vec::new());
@@ -165,9 +156,6 @@ async fn a_later_failover_leaves_the_copy_of_earlier_lost_commits_alone() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_rebuild_of_a_former_primary_saves_the_commits_that_the_primary_lacks() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let [first, second] = bring_up_pair(&cluster).await;
     wait_report(&second, Term(2).into()).await;
@@ -195,9 +183,6 @@ async fn a_rebuild_of_a_former_primary_saves_the_commits_that_the_primary_lacks(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_promotion_skips_a_timeline_that_only_the_register_knows_so_that_its_commits_can_be_archived() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut minio = cluster.archive_to_minio().await;
     let [first, second] = bring_up_pair(&cluster).await;

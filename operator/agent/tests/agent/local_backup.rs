@@ -1,15 +1,16 @@
 //! A backup from local files that a Job asks for: who may ask and when, one at a time, and its process ends with the connection or the
 //! instance. A script stands for the process; what a backup is belongs to other tests.
 
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path};
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{bring_up, first_register},
 };
 use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
 use pgherd_core::backup::local::{LOCAL_BACKUP_PATH, LocalBackupOrder, LocalBackupRequest};
-use tokio::{io::AsyncReadExt, time::Instant};
+use pgherd_test_kit::wait_until;
+use tokio::io::AsyncReadExt;
 
 /// Keeps its order, says a line, and ends when it is told to, or at once unless there is a file `stay`.
 const PROCESS: &str = r#"#!/bin/sh
@@ -21,14 +22,6 @@ echo '{"progress":{"bytesDone":7,"storedBytes":0}}'
 while [ -e stay ]; do sleep 0.1; done
 echo '{"outcome":"the last word"}'
 "#;
-
-async fn wait_until(what: &str, mut check: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !check() {
-        assert!(Instant::now() < deadline, "{what}: not within 30 s");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
 
 fn render_request(instance: &Instance, change: impl FnOnce(&mut LocalBackupRequest)) -> String {
     let mut location = own_location(&instance.agent).unwrap();
@@ -59,9 +52,6 @@ async fn stay(instance: &Instance, root: &Path, request: &str) -> impl Sized + u
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_lasts_as_long_as_its_connection_and_there_is_one_at_a_time() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let root = cluster.root.path().to_owned();
     cluster.stand_in(PROCESS);
@@ -89,13 +79,13 @@ async fn a_backup_lasts_as_long_as_its_connection_and_there_is_one_at_a_time() {
     assert!(busy.contains("409") && why.contains("under way"), "{busy} {why}");
     assert!(!root.join("ended").exists());
     drop(connection);
-    wait_until("the process is told to end", || root.join("ended").exists()).await;
+    wait_until("the process is told to end", async || root.join("ended").exists()).await;
     fs::remove_file(root.join("stay")).unwrap();
-    wait_until("another one may begin", || instance.agent.archive.local_backups.available_permits() == 1).await;
+    wait_until("another one may begin", async || instance.agent.archive.local_backups.available_permits() == 1).await;
     assert!(ask("replication", &request).await.0.contains("200"));
 
     fs::remove_file(root.join("ended")).unwrap();
     let _connection = stay(&instance, &root, &request).await;
     instance.terminate().await;
-    wait_until("it ends with the instance", || root.join("ended").exists()).await;
+    wait_until("it ends with the instance", async || root.join("ended").exists()).await;
 }

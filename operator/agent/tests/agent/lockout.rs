@@ -7,7 +7,7 @@ use pgherd_core::{
 };
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     rough::{SAVEPOINTS, begin_batch},
     takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_seal, wait_write, written},
 };
@@ -26,9 +26,6 @@ async fn start_again(cluster: &Cluster, pod: &str) -> Instance {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_comes_back_from_a_power_cut_during_a_transaction_with_many_savepoints() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut all = bring_up(&cluster, 2).await;
     let (replica, primary) = (all.pop().unwrap(), all.pop().unwrap());
@@ -54,9 +51,6 @@ async fn a_cluster_comes_back_from_a_power_cut_during_a_transaction_with_many_sa
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_instance_comes_back_from_a_power_cut_while_a_catalog_is_locked() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(Register { quorum: VoterSet::default(), ..first_register() }), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     wait_write(&primary, ROWS).await;
@@ -74,9 +68,6 @@ async fn a_single_instance_comes_back_from_a_power_cut_while_a_catalog_is_locked
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_restarts_during_such_a_transaction_streams_and_says_why_it_serves_no_reads() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut all = bring_up(&cluster, 2).await;
     let (replica, primary) = (all.pop().unwrap(), all.pop().unwrap());

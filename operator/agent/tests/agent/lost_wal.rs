@@ -4,7 +4,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{bring_up, first_register, session, streams, wait_for, written},
 };
 use pgherd_agent::lease::store::MemoryRegister;
@@ -41,9 +41,6 @@ async fn lose_the_slot(cluster: &Cluster, first: &Instance) -> Instance {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_whose_wal_is_gone_is_built_anew_and_says_why() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = small_wal();
     cluster.timeouts.missing_wal = Duration::from_secs(3);
     let mut all = bring_up(&cluster, 2).await;
@@ -66,9 +63,6 @@ async fn a_replica_whose_wal_is_gone_is_built_anew_and_says_why() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_that_cannot_open_without_wal_that_is_gone_is_built_anew() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = small_wal();
     cluster.timeouts.missing_wal = Duration::from_secs(3);
     // No checkpoint may follow the change that the replica will lack.
@@ -93,9 +87,6 @@ async fn a_replica_that_cannot_open_without_wal_that_is_gone_is_built_anew() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = small_wal();
     let archive = cluster.root.path().join("archive");
     fs::create_dir(&archive).unwrap();
@@ -118,9 +109,6 @@ async fn a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_replica_whose_recovery_fails_each_time_is_built_anew_once_and_says_why() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());

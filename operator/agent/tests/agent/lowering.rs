@@ -7,7 +7,7 @@ use pgherd_core::{
 };
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{
         bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_released, wait_write, wake,
     },
@@ -23,9 +23,6 @@ fn is_raised(status: &InstanceStatus) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_new_primary_starts_with_what_is_configured_and_its_standbys_follow() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     cluster.config.parameters.insert("max_connections".to_owned(), "150".to_owned());
     let mut all = bring_up(&cluster, 2).await;

@@ -8,6 +8,7 @@ use pgherd_core::{
     backup::record::{BackupLocation, ClusterLocation},
     cluster::register::{Register, VoterSet},
 };
+use pgherd_test_kit::server::Server;
 
 use crate::{
     origins::write_and_archive,
@@ -16,7 +17,6 @@ use crate::{
     support::{
         Cluster, Instance,
         archive::CLIENT,
-        minio::{self, Minio},
         takeover::{bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_write},
     },
 };
@@ -30,7 +30,7 @@ const MASK: &str = "
     UPDATE tenants SET email = 'masked';
     SELECT lo_unlink(4711)";
 
-fn cluster(minio: &Minio, prefix: &str) -> Cluster {
+fn cluster(minio: &Server, prefix: &str) -> Cluster {
     let register = Register { quorum: VoterSet::default(), ..first_register() };
     let mut cluster = Cluster::new(MemoryRegister::new(register), 2);
     cluster.stand_in(CLIENT);
@@ -41,7 +41,7 @@ fn cluster(minio: &Minio, prefix: &str) -> Cluster {
 }
 
 /// The marker is in the backup and in the WAL after it.
-async fn archive_source(minio: &Minio) -> ClusterLocation {
+async fn archive_source(minio: &Server) -> ClusterLocation {
     let live = cluster(minio, "live");
     let source = bring_up(&live, 1).await.pop().unwrap();
     wait_write(&source, include_str!("masking.sql")).await;
@@ -61,7 +61,7 @@ async fn archive_source(minio: &Minio) -> ClusterLocation {
     location
 }
 
-fn masked_copy(minio: &Minio, source: ClusterLocation, role: Option<&str>) -> Cluster {
+fn masked_copy(minio: &Server, source: ClusterLocation, role: Option<&str>) -> Cluster {
     let mut copy = cluster(minio, "copy");
     let from = BackupLocation { cluster: source, backup_id: String::new() };
     copy.config.bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None };
@@ -86,7 +86,7 @@ fn search(folder: &Path, text: &str) -> String {
 }
 
 /// Every object below the prefix, as a file without compression.
-async fn download(minio: &Minio, prefix: &str) -> tempfile::TempDir {
+async fn download(minio: &Server, prefix: &str) -> tempfile::TempDir {
     let (store, folder) = (minio.store().await, tempfile::tempdir_in("/tmp").unwrap());
     for (key, _) in store.list(&format!("{prefix}/")).await.unwrap() {
         let bytes = store.get(&key).await.unwrap().unwrap();
@@ -112,11 +112,8 @@ async fn assert_clients_see_no_marker(instance: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_removed_value_is_in_the_catalogs_the_files_or_the_bucket_of_a_copy() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let root = tempfile::tempdir_in("/tmp").unwrap();
-    let minio = Minio::start(root.path()).await;
+    let minio = Server::start_minio(root.path()).await;
     let mut copy = masked_copy(&minio, archive_source(&minio).await, Some("postgres"));
     copy.config.replica_source = ReplicaSourcePolicy::Backup;
     let in_source = search(download(&minio, "live").await.path(), MARKER);
@@ -151,11 +148,8 @@ async fn no_removed_value_is_in_the_catalogs_the_files_or_the_bucket_of_a_copy()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_stays_closed_while_its_script_masks_nothing_and_its_status_quotes_no_value() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let root = tempfile::tempdir_in("/tmp").unwrap();
-    let minio = Minio::start(root.path()).await;
+    let minio = Server::start_minio(root.path()).await;
     let copy = masked_copy(&minio, archive_source(&minio).await, None);
     let unforced = "ALTER TABLE tenants NO FORCE ROW LEVEL SECURITY;";
     let raise = "DO $$ BEGIN RAISE '%', (SELECT email FROM tenants) USING ERRCODE = '42501'; END $$";

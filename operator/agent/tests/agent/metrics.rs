@@ -13,7 +13,7 @@ use tokio::{
 };
 
 use crate::support::{
-    Cluster, free_port, ran_as_postgres,
+    Cluster, free_port,
     takeover::{bring_up, first_register, session},
 };
 
@@ -40,9 +40,6 @@ pub(crate) async fn wait(port: u16, what: &str, check: impl Fn(Option<&str>) -> 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_are_served_as_long_as_they_are_asked_for() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let port = free_port();
@@ -70,9 +67,6 @@ async fn metrics_are_served_as_long_as_they_are_asked_for() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_query_for_all_databases_leaves_out_those_that_its_role_may_not_enter() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let admin = session(&primary, "postgres").await;

@@ -16,10 +16,11 @@ use pgherd_core::{
     agent_api::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess},
     cluster::register::{Register, VoterSet},
 };
+use pgherd_test_kit::wait_while;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{TIMEOUT, bring_up, first_register, session},
 };
 
@@ -43,11 +44,10 @@ impl Server {
         let instance = bring_up(&cluster, 1).await.pop().unwrap();
         let admin = session(&instance, "postgres").await;
         admin.execute("CREATE ROLE pgherd_migration SUPERUSER LOGIN PASSWORD 'secret'").await.unwrap();
-        let end = Instant::now() + TIMEOUT;
-        while ask(&admin, "SELECT count(*)::text FROM pg_database WHERE datname = 'app'").await == "0" {
-            assert!(Instant::now() < end, "the database of the application is not made");
-            sleep(Duration::from_millis(50)).await;
-        }
+        wait_while("the database of the application is not made", async || {
+            ask(&admin, "SELECT count(*)::text FROM pg_database WHERE datname = 'app'").await == "0"
+        })
+        .await;
         let app = session(&instance, "app").await;
         Self { cluster, instance, app }
     }
@@ -128,9 +128,6 @@ async fn repeat(own: &Server, request: &MigrationRequest, is_done: impl Fn(&Migr
 
 #[tokio::test(flavor = "multi_thread")]
 async fn databases_move_both_ways_and_a_move_that_was_cut_off_comes_to_its_end() {
-    if ran_as_postgres() {
-        return;
-    }
     let (source, mut own) = tokio::join!(Server::start(), Server::start());
     let table = "CREATE TABLE public.things (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name text); \
                  INSERT INTO public.things (name) SELECT 'x' FROM generate_series(1, 1000)";

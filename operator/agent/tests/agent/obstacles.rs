@@ -11,15 +11,12 @@ use pgherd_core::agent_api::Phase;
 use tokio::time::Instant;
 
 use crate::support::{
-    Cluster, ran_as_postgres,
+    Cluster,
     takeover::{TIMEOUT, bring_up, first_register, seal_all, session, streams, wait_for, wait_write},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_query_that_holds_the_replay_up_ends_when_a_failover_begins() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
     cluster.config.parameters.insert("max_standby_streaming_delay".to_owned(), "-1".to_owned());
     let mut all = bring_up(&cluster, 3).await;
@@ -42,9 +39,6 @@ async fn a_query_that_holds_the_replay_up_ends_when_a_failover_begins() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_starts_after_a_promotion_that_broke_off() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
@@ -61,9 +55,6 @@ async fn a_standby_starts_after_a_promotion_that_broke_off() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_starts_after_the_kubelet_made_its_data_writable_for_the_group() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     bring_up(&cluster, 1).await.pop().unwrap().terminate().await;
     cluster.register.edit(|register| register.released = false);
@@ -84,9 +75,6 @@ impl Drop for Stopped {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_receiver_that_is_still_connecting_is_not_taken_for_none() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
@@ -114,9 +102,6 @@ async fn a_receiver_that_is_still_connecting_is_not_taken_for_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_whose_volume_takes_no_writes_lets_its_lease_run_out() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let first = bring_up(&cluster, 1).await.pop().unwrap();
     let probe = first.agent.layout.volume.join("pgherd.probe");

@@ -18,6 +18,7 @@ use pgherd_core::{
     cluster::register::{Register, Term, Voter, VoterSet},
     postgres::timeline::TimelineId,
 };
+use pgherd_test_kit::server::Server;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -26,7 +27,6 @@ use crate::{
     support::{
         Cluster, Instance,
         electing::wait_primary,
-        minio::{self, Minio},
         takeover::{TIMEOUT, bring_up, first_register, holder, session, wait_for, wait_write, written},
     },
 };
@@ -40,7 +40,7 @@ fn prepare() -> Cluster {
     cluster
 }
 
-async fn prepare_with_store() -> (Cluster, Minio) {
+async fn prepare_with_store() -> (Cluster, Server) {
     let mut cluster = prepare();
     let minio = cluster.archive_to_minio().await;
     (cluster, minio)
@@ -87,9 +87,6 @@ fn create_again(cluster: &mut Cluster) -> Instance {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_volume_that_went_back_gets_its_commits_from_the_archive() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, _minio) = prepare_with_store().await;
     let primary = start_with_snapshot(&cluster).await;
     write_and_archive(&primary).await;
@@ -103,9 +100,6 @@ async fn a_volume_that_went_back_gets_its_commits_from_the_archive() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_data_volume_that_went_back_without_its_wal_volume_replays_the_archive() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut cluster, _minio) = prepare_with_store().await;
     cluster.config.parameters.insert("wal_keep_size".into(), "0".into());
     fs::create_dir(cluster.layout("c-0").volume.with_file_name("wal")).unwrap();
@@ -133,9 +127,6 @@ async fn a_data_volume_that_went_back_without_its_wal_volume_replays_the_archive
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_volume_that_is_behind_the_lease_stays_closed_and_both_positions_are_named() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let cluster = prepare();
     let primary = start_with_snapshot(&cluster).await;
     let (end, deadline) = (written(&primary).await, Instant::now() + TIMEOUT);
@@ -155,9 +146,6 @@ async fn a_volume_that_is_behind_the_lease_stays_closed_and_both_positions_are_n
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_that_is_created_on_an_old_volume_gets_the_commits_of_a_later_timeline() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut cluster, _minio) = prepare_with_store().await;
     start_with_snapshot(&cluster).await.lose_power().await;
     cluster.register.edit(|register| register.released = true);
@@ -176,9 +164,6 @@ async fn a_cluster_that_is_created_on_an_old_volume_gets_the_commits_of_a_later_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_starting_primary_stays_closed_when_another_cluster_has_taken_over_its_archive() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, minio) = prepare_with_store().await;
     let primary = start_with_snapshot(&cluster).await;
     write_and_archive(&primary).await;
@@ -194,9 +179,6 @@ async fn a_starting_primary_stays_closed_when_another_cluster_has_taken_over_its
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commits_that_a_silent_store_hid_are_reported_and_kept_until_they_are_dismissed() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut cluster, mut minio) = prepare_with_store().await;
     let primary = start_with_snapshot(&cluster).await;
     back_up(&primary).await;
@@ -232,9 +214,6 @@ async fn commits_that_a_silent_store_hid_are_reported_and_kept_until_they_are_di
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_crash_within_a_record_whose_beginning_is_archived_needs_no_election() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, _minio) = prepare_with_store().await;
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     wait_primary(&cluster, &[&primary]).await.unwrap();
@@ -262,9 +241,6 @@ async fn a_crash_within_a_record_whose_beginning_is_archived_needs_no_election()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_instance_keeps_its_unlogged_rows_over_a_clean_restart() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let cluster = prepare();
     let mut primary = bring_up(&cluster, 1).await.pop().unwrap();
     wait_primary(&cluster, &[&primary]).await.unwrap();

@@ -14,19 +14,19 @@ use pgherd_core::{
     backup::record::{BackupLocation, ClusterLocation},
     cluster::register::{Register, Term, VoterSet},
 };
+use pgherd_test_kit::server::Server;
 
 use crate::{
     restores::back_up,
     support::{
         Cluster, Instance,
         archive::{CLIENT, archive, ask},
-        minio::{self, Minio},
         takeover::{bring_up, first_register, session, wait_for, wait_write},
     },
 };
 
 /// A cluster that archives below `prefix`; with a source it is made from that one's newest backup.
-fn cluster(minio: &Minio, prefix: &str, source: Option<&ClusterLocation>) -> Cluster {
+fn cluster(minio: &Server, prefix: &str, source: Option<&ClusterLocation>) -> Cluster {
     // Nobody else is there: a commit waits for nobody.
     let register = Register { quorum: VoterSet::default(), ..first_register() };
     let mut cluster = Cluster::new(MemoryRegister::new(register), 1);
@@ -39,7 +39,7 @@ fn cluster(minio: &Minio, prefix: &str, source: Option<&ClusterLocation>) -> Clu
     cluster
 }
 
-fn archiving_to(config: &InstanceConfig, minio: &Minio, prefix: &str) -> InstanceConfig {
+fn archiving_to(config: &InstanceConfig, minio: &Server, prefix: &str) -> InstanceConfig {
     let mut store = minio.config.clone();
     store.prefix = prefix.to_owned();
     InstanceConfig { store: Some(store), ..config.clone() }
@@ -61,11 +61,8 @@ pub(crate) async fn write_and_archive(instance: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_second_copy_of_a_backup_is_refused_where_the_first_one_archives() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let root = tempfile::tempdir_in("/tmp").unwrap();
-    let minio = Minio::start(root.path()).await;
+    let minio = Server::start_minio(root.path()).await;
     let live = cluster(&minio, "live", None);
     let source = bring_up(&live, 1).await.pop().unwrap();
     write_and_archive(&source).await;
@@ -122,11 +119,8 @@ async fn the_second_copy_of_a_backup_is_refused_where_the_first_one_archives() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_from_before_there_were_owners_goes_on() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let root = tempfile::tempdir_in("/tmp").unwrap();
-    let minio = Minio::start(root.path()).await;
+    let minio = Server::start_minio(root.path()).await;
     let live = cluster(&minio, "live", None);
     let one = bring_up(&live, 1).await.pop().unwrap();
     write_and_archive(&one).await;

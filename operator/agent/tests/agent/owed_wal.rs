@@ -15,7 +15,6 @@ use crate::{
     support::{
         Cluster, Instance,
         archive::{archive, ask},
-        minio,
         takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_report, wait_seal, wait_write},
     },
 };
@@ -30,9 +29,6 @@ async fn bring_up_pair(cluster: &Cluster) -> [Instance; 2] {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lost_commits_reach_the_archive_although_the_history_of_the_new_primary_comes_late() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let minio = cluster.archive_to_minio().await;
     let [first, second] = bring_up_pair(&cluster).await;
@@ -61,9 +57,6 @@ async fn lost_commits_reach_the_archive_although_the_history_of_the_new_primary_
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn an_instance_that_does_not_stream_adds_nothing_to_an_archive_with_another_history() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     cluster.config.initdb.wal_segment_size = Some(1);
     let minio = cluster.archive_to_minio().await;
@@ -105,9 +98,6 @@ async fn an_instance_that_does_not_stream_adds_nothing_to_an_archive_with_anothe
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_no_recovery_reads_never_stops_the_archive() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     cluster.register.edit(|register| register.quorum.acks = 0);
     let _minio = cluster.archive_to_minio().await;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::{Cluster, Instance, ran_as_postgres};
+use crate::support::{Cluster, Instance};
 use pgherd_agent::{
     lease::store::MemoryRegister, postgres::sql::Session, process::run::wait_for_phase, steps::seal::seal,
 };
@@ -68,9 +68,6 @@ async fn bring_up(cluster: &Cluster) -> (Instance, Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_takes_over_and_the_former_primary_comes_back() {
-    if ran_as_postgres() {
-        return;
-    }
     let register = Register {
         term: Term(1),
         seal_term: Term(1),
@@ -137,9 +134,6 @@ async fn a_replica_takes_over_and_the_former_primary_comes_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_whose_postgres_dies_gives_its_role_back_and_can_be_asked() {
-    if ran_as_postgres() {
-        return;
-    }
     let register =
         Register { term: Term(1), seal_term: Term(1), holder: Some(holder("c-0", "uid-0")), ..Register::default() };
     let cluster = Cluster::new(MemoryRegister::new(register), 2);

@@ -6,7 +6,7 @@ use pgherd_agent::{base::status_board::Board, lease::store::MemoryRegister, post
 use pgherd_core::agent_api::Phase;
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{bring_up, first_register, session, streams, wait_for, wait_write, written},
 };
 
@@ -16,9 +16,6 @@ async fn max_connections(instance: &Instance) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_keeps_up_with_a_primary_that_was_started_with_more() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
@@ -45,9 +42,6 @@ async fn a_standby_keeps_up_with_a_primary_that_was_started_with_more() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_postgresql_does_not_take_keeps_its_value_or_is_left_out_and_is_named() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let (layout, identity) = (cluster.layout("c-0"), cluster.identity("c-0", "uid-0"));
     let board = Board::new(&identity);

@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use pgherd_agent::{lease::store::MemoryRegister, postgres::sql::Session};
 use pgherd_core::agent_api::{Bootstrap, Phase, RecoveryTarget};
+use pgherd_test_kit::server::Server;
 
 use crate::support::{
     Cluster,
     copies::copy_as_tar,
-    minio::{self, Minio},
     takeover::{bring_up, first_register, session, wait_for, wait_write},
 };
 
@@ -19,13 +19,10 @@ async fn ask(session: &Session, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_with_a_prepared_transaction_is_recovered_without_the_setting() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut source = Cluster::new(MemoryRegister::new(first_register()), 1);
     source.register.edit(|register| register.quorum.acks = 0);
     source.config.parameters.insert("max_prepared_transactions".into(), "7".into());
-    let minio = Minio::start(source.root.path()).await;
+    let minio = Server::start_minio(source.root.path()).await;
     let old = bring_up(&source, 1).await.pop().unwrap();
     wait_write(&old, "CREATE TABLE public.t (id int)").await;
     let tar = copy_as_tar(&old, source.root.path(), async |_| {

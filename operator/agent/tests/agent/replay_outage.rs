@@ -6,7 +6,10 @@ use pgherd_core::{
     backup::record::BackupLocation,
     cluster::register::{Register, VoterSet},
 };
-use pgherd_test_stores::proxy::{Fault, Proxy};
+use pgherd_test_kit::{
+    proxy::{Fault, Proxy},
+    server::Server,
+};
 
 use crate::{
     origins::write_and_archive,
@@ -14,7 +17,6 @@ use crate::{
     support::{
         Cluster,
         archive::CLIENT,
-        minio::{self, Minio},
         takeover::{bring_up, first_register, session, wait_for, wait_write},
     },
 };
@@ -30,11 +32,8 @@ fn build_cluster() -> Cluster {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_replay_waits_for_a_store_that_answers_503_and_says_so() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut original = build_cluster();
-    let minio = Minio::start(original.root.path()).await;
+    let minio = Server::start_minio(original.root.path()).await;
     original.config.store = Some(minio.config.clone());
     let source = bring_up(&original, 1).await.pop().unwrap();
     back_up(&source).await;

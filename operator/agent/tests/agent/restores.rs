@@ -8,17 +8,13 @@ use pgherd_backup::{
     replication::{ConnectOptions, tls::PostgresTls},
 };
 use pgherd_core::agent_api::{Bootstrap, InstanceConfig, Phase, REPLICATION_ROLE, RecoveryTarget, ReplicaSourcePolicy};
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use pgherd_test_kit::{server::Server, wait_while};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::support::{
     Cluster, Instance,
-    minio::{self, Minio},
-    ran_as_postgres,
-    takeover::{TIMEOUT, bring_up, first_register, has_aside, streams, wait_for, wait_without_aside},
+    takeover::{bring_up, first_register, has_aside, streams, wait_for, wait_without_aside},
     unserved_store,
 };
 
@@ -48,9 +44,9 @@ pub(crate) fn backup_options(source: &Instance) -> BackupOptions {
 }
 
 /// A cluster of two whose primary alone runs and has a backup, from which a replica is to be made.
-async fn back_up_one_of_two() -> (Cluster, Minio, Instance) {
+async fn back_up_one_of_two() -> (Cluster, Server, Instance) {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     cluster.config.store = Some(minio.config.clone());
     cluster.config.replica_source = ReplicaSourcePolicy::Backup;
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
@@ -60,9 +56,6 @@ async fn back_up_one_of_two() -> (Cluster, Minio, Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_is_held_until_the_replica_that_was_made_from_it_streams() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, minio, primary) = back_up_one_of_two().await;
     let folder = format!("{}/locks/", own_location(&primary.agent).unwrap().root());
     let store = minio.store().await;
@@ -77,20 +70,13 @@ async fn a_backup_is_held_until_the_replica_that_was_made_from_it_streams() {
     assert_eq!(locks().await, 1);
     drop(acting);
     wait_for(&replica, "streaming", streams).await;
-    let end = Instant::now() + TIMEOUT;
-    while locks().await > 0 {
-        assert!(Instant::now() < end, "it is still held");
-        sleep(Duration::from_millis(50)).await;
-    }
+    wait_while("it is still held", async || locks().await > 0).await;
     replica.terminate().await;
     primary.terminate().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_does_not_come_back_is_replaced_by_a_copy_and_old_data_stays_until_the_new_streams() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (cluster, minio, primary) = back_up_one_of_two().await;
     let (store, root) = (minio.store().await, own_location(&primary.agent).unwrap().root());
     let objects = store.list(&format!("{root}/base/")).await.unwrap();
@@ -122,9 +108,6 @@ async fn a_backup_that_does_not_come_back_is_replaced_by_a_copy_and_old_data_sta
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_fails_says_when_it_is_tried_again_and_a_new_configuration_is_tried_at_once() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     cluster.config.bootstrap =
         Bootstrap::Import { store: unserved_store(), key: "none".into(), target: RecoveryTarget::Latest };

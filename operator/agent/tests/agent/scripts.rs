@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{TIMEOUT, bring_up, claim, first_register, seal_all, session, wait_for, wait_write},
 };
 
@@ -71,9 +71,6 @@ fn render_old_table(ran: &Script) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_text_that_was_interrupted_twice_is_left_alone_also_by_the_next_primary() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
     let all = bring_up(&cluster, 3).await;
     let mut crash = script("crash", ScriptRepeat::Never, "SELECT pg_terminate_backend(pg_backend_pid())");
@@ -100,9 +97,6 @@ async fn a_text_that_was_interrupted_twice_is_left_alone_also_by_the_next_primar
 
 #[tokio::test(flavor = "multi_thread")]
 async fn neither_an_error_nor_a_change_of_the_list_counts_as_an_interruption() {
-    if ran_as_postgres() {
-        return;
-    }
     let (_cluster, primary) = start_alone().await;
     let text = "SELECT pg_sleep(600) FROM log WHERE what = 'sleep'; INSERT INTO target VALUES (1)";
     let slow = script("slow", ScriptRepeat::Never, text);
@@ -127,9 +121,6 @@ async fn neither_an_error_nor_a_change_of_the_list_counts_as_an_interruption() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn records_reach_no_subscriber_and_those_of_0_4_0_still_count() {
-    if ran_as_postgres() {
-        return;
-    }
     let (_cluster, primary) = start_alone().await;
     let seed = script("seed", ScriptRepeat::Never, "INSERT INTO log VALUES ('seed')");
     wait_write(&primary, &format!("{}; CREATE PUBLICATION changes FOR ALL TABLES", render_old_table(&seed))).await;
@@ -156,9 +147,6 @@ async fn records_reach_no_subscriber_and_those_of_0_4_0_still_count() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_script_keeps_its_role_when_the_database_gets_another_owner() {
-    if ran_as_postgres() {
-        return;
-    }
     let (_cluster, primary) = start_alone().await;
     let mut who = script("who", ScriptRepeat::IfChanged, "INSERT INTO log VALUES (session_user)");
     assert_eq!(run(&primary, &[&who]).await, DONE);
@@ -176,9 +164,6 @@ async fn a_script_keeps_its_role_when_the_database_gets_another_owner() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn copy_with_a_client_is_refused_by_its_name() {
-    if ran_as_postgres() {
-        return;
-    }
     let (_cluster, primary) = start_alone().await;
     for text in ["COPY log FROM stdin;\nO'Brien\n\\.\n", "COPY log TO stdout"] {
         let report = run(&primary, &[&script("load", ScriptRepeat::Never, text)]).await;
@@ -189,9 +174,6 @@ async fn copy_with_a_client_is_refused_by_its_name() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_list_of_records_has_all_databases_except_those_whose_owner_could_forge_them() {
-    if ran_as_postgres() {
-        return;
-    }
     let (_cluster, primary) = start_alone().await;
     let seed = script("seed", ScriptRepeat::Never, "INSERT INTO log VALUES ('seed')");
     session(&primary, "postgres").await.execute(&render_old_table(&seed)).await.unwrap();

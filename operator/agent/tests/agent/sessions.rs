@@ -8,7 +8,7 @@ use pgherd_agent::{
 use pgherd_core::agent_api::Phase;
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{TIMEOUT, bring_up, first_register, session, streams, wait_for},
     watched::connect_as_app,
 };
@@ -23,9 +23,6 @@ const HARDENED: &str = "REVOKE CONNECT ON DATABASE postgres, template1 FROM PUBL
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_default_of_users_stands_in_the_way() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     for (name, value) in [("default_transaction_isolation", "serializable"), ("default_transaction_read_only", "on")] {
         cluster.config.parameters.insert(name.to_owned(), value.to_owned());
@@ -77,9 +74,6 @@ async fn fill(instance: &Instance) -> Vec<tokio_postgres::Client> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_comes_back_to_a_primary_that_is_full_of_clients() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     cluster.config.parameters.insert("max_connections".to_owned(), "10".to_owned());
     let mut all = bring_up(&cluster, 2).await;

@@ -9,7 +9,7 @@ use pgherd_agent::{
 };
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{TIMEOUT, bring_up, first_register, session, streams, wait_for},
 };
 
@@ -19,9 +19,6 @@ async fn show(instance: &Instance, name: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_cluster_searches_text_as_initdb_chose_and_one_from_before_as_it_did() {
-    if ran_as_postgres() {
-        return;
-    }
     let search = "default_text_search_config";
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut all = bring_up(&cluster, 2).await;
@@ -47,9 +44,6 @@ async fn a_new_cluster_searches_text_as_initdb_chose_and_one_from_before_as_it_d
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_logical_slot_keeps_its_wal_level_when_the_parameter_goes() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     cluster.register.edit(|register| register.quorum.acks = 0);
     cluster.config.parameters.insert("wal_level".to_owned(), "logical".to_owned());
@@ -70,9 +64,6 @@ async fn a_logical_slot_keeps_its_wal_level_when_the_parameter_goes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_alter_system_sets_is_shown_while_it_lasts() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     cluster.register.edit(|register| register.quorum.acks = 0);
     let first = bring_up(&cluster, 1).await.pop().unwrap();
@@ -90,9 +81,6 @@ async fn what_alter_system_sets_is_shown_while_it_lasts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_answers_although_transactions_are_serializable_by_default() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     cluster.config.parameters =
         BTreeMap::from([("default_transaction_isolation".to_owned(), "serializable".to_owned())]);
@@ -113,9 +101,6 @@ async fn a_standby_answers_although_transactions_are_serializable_by_default() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reload_right_after_the_start_does_not_end_the_server() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let only = bring_up(&cluster, 1).await.remove(0);
     let (agent, role) = (only.agent.clone(), only.agent.server.role().unwrap());

@@ -1,6 +1,6 @@
 //! A real PostgreSQL that hangs, and a former primary that must not be read from.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use nix::sys::signal::{Signal, kill};
 use pgherd_agent::{
@@ -15,13 +15,11 @@ use pgherd_core::{
     cluster::register::{Handover, Term},
     postgres::timeline::TimelineId,
 };
-use tokio::{
-    sync::watch,
-    time::{Instant, sleep},
-};
+use pgherd_test_kit::wait_until;
+use tokio::sync::watch;
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{
         TIMEOUT, bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_released, wait_write, wake,
     },
@@ -35,20 +33,9 @@ fn signal_postgres(instance: &Instance, signal: Signal) {
     }
 }
 
-async fn wait_until(what: &str, holds: impl Fn() -> bool) {
-    let end = Instant::now() + TIMEOUT;
-    while !holds() {
-        assert!(Instant::now() < end, "it never happened that {what}");
-        sleep(Duration::from_millis(20)).await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_hung_primary_keeps_its_lease_and_is_killed_only_when_the_operator_confirms_the_stall() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(watched::new_register(1)), 2);
     let (first, second, deadline) = watched::bring_up(&cluster).await;
     let stall = || cluster.register.view().register.stall;
@@ -56,29 +43,28 @@ async fn a_hung_primary_keeps_its_lease_and_is_killed_only_when_the_operator_con
     session(&first, "app").await.execute(unlogged).await.unwrap();
 
     signal_postgres(&first, Signal::SIGSTOP);
-    wait_until("the stall outlasted the fence", || stall().is_some_and(|stall| stall.ms > 14_000)).await;
+    wait_until("the stall outlasted the fence", async || stall().is_some_and(|stall| stall.ms > 14_000)).await;
     assert_eq!(stall().map(|stall| stall.part), Some(SlowPart::Postgres));
     assert!(deadline.get() > Boottime::now(), "the fence would have killed it");
     signal_postgres(&first, Signal::SIGCONT);
-    wait_until("the stall was taken back", || stall().is_none()).await;
+    wait_until("the stall was taken back", async || stall().is_none()).await;
     assert_eq!(session(&first, "app").await.query("TABLE public.cache", &[]).await.unwrap().len(), 1);
 
     let postmaster = stray::postmaster(&first.agent.layout.pgdata).unwrap();
     signal_postgres(&first, Signal::SIGSTOP);
-    wait_until("a stall was reported", || stall().is_some()).await;
+    wait_until("a stall was reported", async || stall().is_some()).await;
     cluster.register.edit(|register| register.stall.as_mut().unwrap().is_confirmed = true);
     wait_released(&cluster).await;
-    wait_until("the hung server was gone", || !stray::processes(&first.agent.layout.pgdata).contains(&postmaster))
-        .await;
+    wait_until("the hung server was gone", async || {
+        !stray::processes(&first.agent.layout.pgdata).contains(&postmaster)
+    })
+    .await;
     first.terminate().await;
     second.terminate().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_postmaster_that_accepts_no_connection_is_a_stall_and_too_many_clients_are_none() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     cluster.register.edit(|register| register.quorum.acks = 0);
     let primary = bring_up(&cluster, 1).await.remove(0);
@@ -97,7 +83,7 @@ async fn a_postmaster_that_accepts_no_connection_is_a_stall_and_too_many_clients
     assert!(refusal.contains("too many clients"), "{refusal}");
     let full_at = Boottime::now();
     let has_answered = || vitals.connection_begun.at() > full_at && vitals.connection_waits_since().is_none();
-    wait_until("the full server answered a new connection", has_answered).await;
+    wait_until("the full server answered a new connection", async || has_answered()).await;
     assert_eq!(stall(), None);
     drop(crowd);
 
@@ -109,12 +95,12 @@ async fn a_postmaster_that_accepts_no_connection_is_a_stall_and_too_many_clients
         }
     };
     tokio::select! {
-        () = wait_until("a stall was reported", || stall().is_some()) => {}
+        () = wait_until("a stall was reported", async || stall().is_some()) => {}
         () = writing => {}
     }
     assert_eq!(stall().map(|stall| stall.part), Some(SlowPart::Postgres));
     kill(postmaster, Signal::SIGCONT).unwrap();
-    wait_until("the stall was taken back", || stall().is_none()).await;
+    wait_until("the stall was taken back", async || stall().is_none()).await;
     primary.terminate().await;
 }
 
@@ -125,9 +111,6 @@ async fn find_refusal(instance: &Instance) -> Option<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_former_primary_refuses_clients_until_nodes_have_had_time_to_learn_of_its_successor() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let all = bring_up(&cluster, 2).await;
     let (first, second) = (&all[0], &all[1]);
@@ -151,9 +134,6 @@ async fn a_former_primary_refuses_clients_until_nodes_have_had_time_to_learn_of_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_switchover_does_not_stop_the_primary_once_the_api_server_is_gone() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let all = bring_up(&cluster, 2).await;
     let first = &all[0];
@@ -186,17 +166,17 @@ async fn the_fence_is_not_armed_while_the_data_directory_is_made_until_the_role_
     let is_armed = || deadline.get() != Boottime(u64::MAX);
     agent.server.vitals.disk.note();
     renew(&agent, Term(1)).await.unwrap();
-    wait_until("the first renewal armed the fence", is_armed).await;
+    wait_until("the first renewal armed the fence", async || is_armed()).await;
 
     agent.lease.prepare(Term(1)).unwrap();
     let renewing = tokio::spawn(keep_renewing(Arc::clone(&agent)));
     for _ in 0..2 {
         let version = cluster.register.view().version;
-        wait_until("the Lease was renewed", || cluster.register.view().version != version).await;
+        wait_until("the Lease was renewed", async || cluster.register.view().version != version).await;
     }
     assert!(!is_armed(), "an outage of the API server would end the recovery");
 
     cluster.register.edit(|register| register.seal_term = Term(2));
-    wait_until("the fence was armed", is_armed).await;
+    wait_until("the fence was armed", async || is_armed()).await;
     renewing.abort();
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::support::{
     Cluster, Instance,
     archive::{ask, restore},
-    ran_as_postgres,
     takeover::{TIMEOUT, bring_up, first_register, seal_all},
 };
 use pgherd_agent::{lease::store::MemoryRegister, state::archive::request::Answer};
@@ -75,9 +74,6 @@ async fn ask_until_sent(
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_seal_does_not_wait_for_a_store_that_hangs_and_an_outage_is_not_asked_about_again_and_again() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let (endpoint, mut requests) = hang().await;
     let credentials = cluster.root.path().join("app");

@@ -3,7 +3,7 @@
 use std::{fs, time::Duration};
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{
         bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_released, wait_write, wake,
     },
@@ -28,9 +28,6 @@ async fn count(instance: &Instance) -> i64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_hands_over_follows_its_successor_as_it_is() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let all = bring_up(&cluster, 2).await;
     let (first, second) = (&all[0], &all[1]);
@@ -79,9 +76,6 @@ async fn a_primary_that_hands_over_follows_its_successor_as_it_is() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_primary_comes_back_and_follows_as_it_is() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
@@ -105,9 +99,6 @@ async fn a_deleted_primary_comes_back_and_follows_as_it_is() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_that_hangs_does_not_hold_a_stop_up() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     cluster.stand_in("#!/bin/sh\n[ \"$1\" = archive-wal ] && exec sleep 600\nexit 1\n");
     cluster.register.edit(|register| register.quorum.acks = 0);
@@ -130,9 +121,6 @@ async fn an_archive_that_hangs_does_not_hold_a_stop_up() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pooler_is_told_before_the_stop_and_one_that_never_pauses_does_not_prevent_it() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let all = bring_up(&cluster, 2).await;
     let client = session(&all[0], "app").await;

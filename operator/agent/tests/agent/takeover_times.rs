@@ -1,7 +1,7 @@
 //! Where the time of a take-over goes on the agents' side, printed; the test itself only demands that it ends.
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_released, wait_write},
 };
 use pgherd_agent::{lease::store::MemoryRegister, postgres::stray};
@@ -11,9 +11,6 @@ const ROW: &str = "INSERT INTO public.t VALUES (1)";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_postmaster_is_followed_by_a_release_a_seal_and_a_promotion() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
     let all = bring_up(&cluster, 3).await;
     session(&all[0], "app").await.execute("CREATE TABLE public.t (id int)").await.unwrap();

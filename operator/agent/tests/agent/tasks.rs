@@ -25,7 +25,7 @@ use pgherd_protocol::lease::RegisterError;
 use crate::{
     metrics::wait,
     support::{
-        Cluster, free_port, ran_as_postgres,
+        Cluster, free_port,
         takeover::{first_register, wait_for},
     },
 };
@@ -83,9 +83,6 @@ async fn await_restarts(port: u16, count: u32) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn renewals_that_panic_are_started_again_and_move_the_fence_only_when_they_succeed() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let (socket, is_broken) = (cluster.root.path().join("fencer"), Arc::new(AtomicBool::new(false)));
     let heartbeats = count_heartbeats(UnixDatagram::bind(&socket).unwrap());

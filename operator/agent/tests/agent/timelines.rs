@@ -17,12 +17,12 @@ use pgherd_core::{
         timeline::{TimelineHistory, TimelineId},
     },
 };
+use pgherd_test_kit::server::Server;
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
     Cluster, Instance,
     archive::{archive, ask, restore},
-    minio::{self, Minio},
     takeover::{TIMEOUT, bring_up, claim, first_register, seal_all, streams, wait_for, wait_write, written},
 };
 
@@ -30,11 +30,8 @@ const SEGMENT: u64 = 16 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_number_of_a_timeline_that_was_archived_and_lost_is_not_taken_again() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     cluster.config.store = Some(minio.config.clone());
     let mut all = bring_up(&cluster, 3).await;
     let (third, second, first) = (all.pop().unwrap(), all.pop().unwrap(), all.pop().unwrap());
@@ -76,7 +73,7 @@ async fn the_number_of_a_timeline_that_was_archived_and_lost_is_not_taken_again(
 
 /// Archives the segment in which a timeline was `left`, and the next one, as a primary does that has not heard of it; returns the first one
 /// up to there. Its `pg_wal` is that of a server that is down: a running one recycles segments.
-async fn archive_on(instance: &Instance, minio: &Minio, pg_wal: &Path, left: Lsn, name: &str, next: &str) -> Vec<u8> {
+async fn archive_on(instance: &Instance, minio: &Server, pg_wal: &Path, left: Lsn, name: &str, next: &str) -> Vec<u8> {
     let (location, store) = (own_location(&instance.agent).unwrap(), minio.store().await);
     let mut content = fs::read(pg_wal.join(name)).unwrap();
     let scratch = tempfile::tempdir_in("/tmp").unwrap();
@@ -122,11 +119,8 @@ async fn fetch_from_archive(standby: &Instance, name: &str) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_archived_of_a_timeline_after_it_was_left_reaches_no_follower() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     cluster.config.store = Some(minio.config.clone());
     let mut all = bring_up(&cluster, 3).await;
     let (third, second, first) = (all.pop().unwrap(), all.pop().unwrap(), all.pop().unwrap());
@@ -166,11 +160,8 @@ async fn what_was_archived_of_a_timeline_after_it_was_left_reaches_no_follower()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_histories_of_all_timelines_before_come_to_the_archive_whoever_is_primary() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     cluster.config.store = Some(minio.config.clone());
     let mut all = bring_up(&cluster, 3).await;
     let (third, second, first) = (all.pop().unwrap(), all.pop().unwrap(), all.pop().unwrap());

@@ -11,10 +11,10 @@ use pgherd_core::{
     cluster::register::{Handover, Term},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
+use pgherd_test_kit::server::Server;
 
 use crate::support::{
     Cluster, Instance,
-    minio::{self, Minio},
     programs::ran_with_rewind,
     takeover::{
         bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_released, wait_write, wake,
@@ -26,7 +26,7 @@ const ROWS: &str = "INSERT INTO public.t SELECT generate_series(1, 1000)";
 
 struct Scene {
     cluster: Cluster,
-    minio: Minio,
+    minio: Server,
     first: Instance,
     second: Instance,
 }
@@ -116,9 +116,6 @@ async fn diverge(scene: &Scene) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_former_primary_that_follows_as_it_is_archives_what_it_had() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let scene = lose_the_store().await;
     scene.cluster.register.edit(|register| {
         register.handover =
@@ -133,9 +130,6 @@ async fn a_former_primary_that_follows_as_it_is_archives_what_it_had() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_former_primary_that_is_rewound_archives_what_it_had() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let scene = lose_the_store().await;
     diverge(&scene).await;
     expect_everything(scene, "rewind").await;

@@ -5,11 +5,11 @@ use std::fs;
 use bytes::Bytes;
 use pgherd_agent::lease::store::MemoryRegister;
 use pgherd_core::agent_api::{Bootstrap, Phase, RecoveryTarget};
+use pgherd_test_kit::server::Server;
 
 use crate::support::{
     Cluster, Instance,
     copies::copy_as_tar,
-    minio::{self, Minio},
     takeover::{bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_write, written},
 };
 
@@ -19,11 +19,8 @@ async fn ask(instance: &Instance, sql: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_made_while_an_unlogged_relation_came_to_be_is_recovered() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let source = Cluster::new(MemoryRegister::new(first_register()), 2);
-    let minio = Minio::start(source.root.path()).await;
+    let minio = Server::start_minio(source.root.path()).await;
     let mut all = bring_up(&source, 2).await;
     let (replica, old) = (all.pop().unwrap(), all.pop().unwrap());
     // The table has its main fork in the copy, and not yet its init fork.
@@ -48,9 +45,6 @@ async fn a_copy_made_while_an_unlogged_relation_came_to_be_is_recovered() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_with_such_files_becomes_primary_all_the_same() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 3);
     let mut all = bring_up(&cluster, 3).await;
     let (third, second, first) = (all.pop().unwrap(), all.pop().unwrap(), all.pop().unwrap());

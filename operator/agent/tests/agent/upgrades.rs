@@ -18,7 +18,6 @@ use tokio::time::{sleep, timeout};
 use crate::support::{
     Cluster, Instance,
     answers::{ask_answers, assert_same_answers, set_up_answers},
-    ran_as_postgres,
     takeover::{TIMEOUT, bring_up, first_register, holder, session, wait_for},
 };
 
@@ -93,9 +92,6 @@ async fn interrupt(upgrade: &Upgrade) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_role_gets_the_same_answers_after_an_upgrade_in_which_analyze_fails() {
-    if ran_as_postgres() {
-        return;
-    }
     let (cluster, primary, upgrade) = prepare().await;
     set_up_answers(&primary).await;
     session(&primary, "app").await.execute(BAD_INDEX).await.unwrap();
@@ -118,9 +114,6 @@ async fn every_role_gets_the_same_answers_after_an_upgrade_in_which_analyze_fail
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_next_pod_completes_an_upgrade_that_an_earlier_release_left() {
-    if ran_as_postgres() {
-        return;
-    }
     let (cluster, primary, upgrade) = prepare().await;
     set_up_answers(&primary).await;
     let app = session(&primary, "app").await;
@@ -159,9 +152,6 @@ async fn the_next_pod_completes_an_upgrade_that_an_earlier_release_left() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_that_fails_early_says_why_and_the_old_data_serves() {
-    if ran_as_postgres() {
-        return;
-    }
     let (cluster, primary, upgrade) = prepare().await;
     let app = session(&primary, "app").await;
     app.execute(BAD_INDEX).await.unwrap();
@@ -187,9 +177,6 @@ async fn an_upgrade_that_fails_early_says_why_and_the_old_data_serves() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_logical_slot_is_refused_before_17_and_kept_from_then_on() {
-    if ran_as_postgres() {
-        return;
-    }
     let (cluster, primary, upgrade) = prepare().await;
     let slot = "SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')";
     session(&primary, "app").await.execute(slot).await.unwrap();

@@ -10,7 +10,7 @@ use pgherd_core::{
 };
 
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_write, written},
 };
 
@@ -77,9 +77,6 @@ async fn fail_over(cluster: &Cluster, primary: Instance, replica: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_used_pages_are_read_before_a_switchover_after_a_restart_and_after_a_failover() {
-    if ran_as_postgres() {
-        return;
-    }
     let Pair { cluster, primary, replica, files } = start_cold_pair().await;
     let [unused, used] = [0, 1].map(|table| replica.agent.layout.pgdata.join(&files[table]));
     let is_warm = || count_cached_megabytes(&used) >= 8;
@@ -97,11 +94,11 @@ async fn the_used_pages_are_read_before_a_switchover_after_a_restart_and_after_a
     evict(&used);
     let replica = cluster.start("c-1", "uid-1");
     wait_for(&replica, "warm after its start", |status| streams(status) && is_warm()).await;
-    ask_to_warm(&cluster, &replica).await;
-    wait_until_done(&replica).await;
 
+    primary.terminate().await;
+    seal_all(&cluster, &[&replica], 2).await;
     evict(&used);
-    fail_over(&cluster, primary, &replica).await;
+    claim(&cluster, &replica, &[], 2, 0).await;
     wait_for(&replica, "warm after its promotion", |_| is_warm()).await;
     replica.config.send_replace(Arc::new(InstanceConfig { skips_warming: true, ..cluster.config.clone() }));
     wait_for(&replica, "without warming", |status| status.health.warming.is_none()).await;
@@ -110,9 +107,6 @@ async fn the_used_pages_are_read_before_a_switchover_after_a_restart_and_after_a
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_that_hangs_is_given_up_and_holds_up_neither_replay_nor_a_failover_nor_the_end_of_the_pod() {
-    if ran_as_postgres() {
-        return;
-    }
     let Pair { mut cluster, primary, replica, .. } = start_cold_pair().await;
     // PostgreSQL does not know this file, and opening it never ends.
     mkfifo(&replica.agent.layout.pgdata.join("global/7"), Mode::S_IRWXU).unwrap();
@@ -130,9 +124,6 @@ async fn a_read_that_hangs_is_given_up_and_holds_up_neither_replay_nor_a_failove
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_list_and_a_primary_that_gives_none_end_the_warming_without_harm() {
-    if ran_as_postgres() {
-        return;
-    }
     let Pair { mut cluster, primary, replica, .. } = start_cold_pair().await;
     let replica = restart_with_list(&mut cluster, replica, b"damaged").await;
     ask_to_warm(&cluster, &replica).await;

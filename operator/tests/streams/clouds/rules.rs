@@ -7,7 +7,7 @@ use pgherd_backup::{
     store::{ObjectStore, PutOutcome},
 };
 use pgherd_core::backup::record::StoreConfig;
-use pgherd_test_stores::tokens::TokenServer;
+use pgherd_test_kit::tokens::TokenServer;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

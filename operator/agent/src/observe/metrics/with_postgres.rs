@@ -2,15 +2,13 @@
 
 use std::{
     collections::BTreeMap,
-    fs::{self, Permissions},
-    os::unix::{fs::PermissionsExt, process::CommandExt},
-    path::Path,
-    process::{Child, Command, Stdio},
+    fs::{self},
     time::Duration,
 };
 
 use pgherd_core::agent_api::{MonitoringConfig, QueriesText};
 use pgherd_protocol::queries::{Column, Entry, QuerySet, Usage, UserQuery};
+use pgherd_test_kit::postgres;
 use tokio::time::Instant;
 
 use super::{
@@ -19,61 +17,21 @@ use super::{
     server,
     text::Exposition,
 };
-use crate::{
-    base::layout::Layout,
-    postgres::{binaries::Binaries, sql::Session},
-};
+use crate::{base::layout::Layout, postgres::sql::Session};
 
 /// A server with a database `shop`, which ends with the test.
 struct Postgres {
     layout: Layout,
-    process: Child,
+    _server: postgres::Postgres,
     _folder: tempfile::TempDir,
-}
-
-impl Drop for Postgres {
-    fn drop(&mut self) {
-        // A fast shutdown leaves no shared memory behind.
-        let process = nix::unistd::Pid::from_raw(i32::try_from(self.process.id()).unwrap());
-        let _ = nix::sys::signal::kill(process, nix::sys::signal::Signal::SIGINT);
-        let _ = self.process.wait();
-    }
-}
-
-/// PostgreSQL refuses to run as root: then it is the system's user postgres who runs it.
-fn command(program: &Path, folder: &Path) -> Command {
-    let mut command = Command::new(program);
-    command.current_dir("/").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    if nix::unistd::getuid().is_root() {
-        let user = nix::unistd::User::from_name("postgres").unwrap().expect("a user postgres");
-        std::os::unix::fs::chown(folder, Some(user.uid.as_raw()), Some(user.gid.as_raw())).unwrap();
-        command.uid(user.uid.as_raw()).gid(user.gid.as_raw());
-    }
-    command
 }
 
 impl Postgres {
     async fn start() -> Self {
-        let folder = tempfile::Builder::new().prefix("pgherd").tempdir_in("/tmp").unwrap();
-        fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).unwrap();
-        let (home, programs) = (folder.path(), Binaries::observe().unwrap());
-        let data = home.join("data");
-        let made = command(&programs.program("initdb"), home)
-            .args(["--auth=trust", "--username=postgres", "--no-sync", "-D"])
-            .arg(&data)
-            .status();
-        assert!(made.unwrap().success(), "initdb failed");
-        let mut server = command(&programs.program("postgres"), home);
-        server.arg("-D").arg(&data).args(["-p", "5432", "-c", "listen_addresses=", "-c", "fsync=off", "-k"]).arg(home);
-        let process = server.spawn().unwrap();
-        let layout = Layout { socket_dir: home.to_owned(), ..Layout::pod() };
-        let postgres = Self { layout, process, _folder: folder };
-        let started = Instant::now();
-        let folder = postgres.layout.socket_dir.clone();
-        while Session::connect(&folder, 5432, "postgres", Duration::from_secs(5)).await.is_err() {
-            assert!(started.elapsed() < Duration::from_secs(30), "PostgreSQL does not start");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        let folder = postgres::workspace();
+        let server = postgres::Postgres::create(folder.path(), "data", 16);
+        let layout = Layout { socket_dir: server.sockets.clone(), postgres_port: server.port, ..Layout::pod() };
+        let postgres = Self { layout, _server: server, _folder: folder };
         postgres.execute("postgres", "CREATE DATABASE shop").await;
         ensure_role(&postgres.session("postgres").await).await.unwrap();
         postgres
@@ -81,7 +39,8 @@ impl Postgres {
 
     async fn session(&self, database: &str) -> Session {
         let folder = &self.layout.socket_dir;
-        let session = Session::connect(folder, 5432, database, Duration::from_secs(10)).await.unwrap();
+        let session =
+            Session::connect(folder, self.layout.postgres_port, database, Duration::from_secs(10)).await.unwrap();
         session.execute("SET search_path = public").await.unwrap();
         session
     }
@@ -154,7 +113,7 @@ async fn the_metrics_of_a_server_are_what_it_says_of_itself() {
             "pg_replication_is_replica 0",
             "pg_replication_lag_seconds 0",
             "pg_settings_max_connections 100",
-            "pg_settings_shared_buffers_bytes 134217728",
+            "pg_settings_shared_buffers_bytes 67108864",
             "pg_settings_max_slot_wal_keep_size_bytes -1",
             "pg_stat_activity_count{datname=\"shop\",state=\"idle in transaction\"} 1",
             "pg_stat_activity_count{datname=\"shop\",state=\"active\"} 0",

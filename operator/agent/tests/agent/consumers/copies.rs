@@ -1,10 +1,11 @@
 //! Failover slots over planned changes of the primary. These tests need PostgreSQL 17.
 
 use pgherd_core::cluster::register::Term;
+use pgherd_test_kit::again;
 
 use super::{PUBLISH, ask_to_stop, build_cluster, count_unconfirmed, insert, wait_clean_stop, wait_true};
 use crate::support::{
-    Cluster, Instance, ran_as_postgres_with,
+    Cluster, Instance,
     takeover::{TIMEOUT, bring_up, claim, seal_all, session, streams, wait_for},
 };
 
@@ -12,8 +13,12 @@ const HAS_USABLE_COPY: &str = "SELECT count(*) = 1 FROM pg_replication_slots WHE
 
 /// `e2e/with-postgres-17.sh` names the programs, and the agent finds them by the path.
 fn ran_with_postgres_17() -> bool {
+    if again::is_second_run() {
+        return false;
+    }
     let programs = std::env::var("PGHERD_PG_BIN").expect("run this test with e2e/with-postgres-17.sh");
-    ran_as_postgres_with(&[("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()))])
+    again::run_with(&[("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()))]);
+    true
 }
 
 /// Creates `feed` as a failover slot, and moves it on until the replica has a usable copy.

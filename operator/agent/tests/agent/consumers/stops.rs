@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{ask_to_stop, build_cluster, count_unconfirmed, insert, publish, reader::Reader, wait_clean_stop};
 use crate::support::{
-    Cluster, Instance, ran_as_postgres,
+    Cluster, Instance,
     takeover::{TIMEOUT, bring_up, wait_for},
 };
 
@@ -23,9 +23,6 @@ async fn serve_again(cluster: &Cluster) -> Instance {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_consumer_that_confirms_late_does_not_hold_up_a_switchover() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(2);
     let all = bring_up(&cluster, 2).await;
     publish(&all[0]).await;
@@ -46,9 +43,6 @@ async fn a_consumer_that_confirms_late_does_not_hold_up_a_switchover() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn frozen_readers_do_not_hold_up_a_stop_and_the_consumer_gets_its_rows_afterwards() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(1);
     let primary = bring_up(&cluster, 1).await.remove(0);
     publish(&primary).await;
@@ -64,9 +58,6 @@ async fn frozen_readers_do_not_hold_up_a_stop_and_the_consumer_gets_its_rows_aft
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_stop_for_a_major_upgrade_waits_until_the_consumer_has_confirmed() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(1);
     let primary = bring_up(&cluster, 1).await.remove(0);
     publish(&primary).await;

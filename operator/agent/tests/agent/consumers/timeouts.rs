@@ -13,7 +13,7 @@ use super::{
     wait_clean_stop, wait_true,
 };
 use crate::support::{
-    Instance, ran_as_postgres,
+    Instance,
     takeover::{TIMEOUT, bring_up, session},
 };
 
@@ -25,9 +25,6 @@ async fn show_timeouts(instance: &Instance) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_get_the_defaults_or_the_parameters_and_replicas_keep_five_seconds() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = build_cluster(2);
     let all = bring_up(&cluster, 2).await;
     assert_eq!([show_timeouts(&all[0]).await, show_timeouts(&all[1]).await], ["1min 1min", "1min 5s"]);
@@ -49,9 +46,6 @@ async fn clients_get_the_defaults_or_the_parameters_and_replicas_keep_five_secon
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_replica_that_brings_no_timeout_is_disconnected_and_a_silent_backup_is_not() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(2);
     let all = bring_up(&cluster, 2).await;
     let open = session(&all[0], "postgres").await;
@@ -73,9 +67,6 @@ async fn a_silent_replica_that_brings_no_timeout_is_disconnected_and_a_silent_ba
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_brings_no_timeout_and_freezes_does_not_hold_up_a_stop() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = build_cluster(1);
     cluster.config.parameters.insert("wal_sender_timeout".to_owned(), "0".to_owned());
     let primary = bring_up(&cluster, 1).await.remove(0);

@@ -68,9 +68,6 @@ async fn agent_answers(instance: &Instance, folder: &Path) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_companys_certificates_open_only_its_own_roles() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let [database, user, address, method] = ["all", "all", "all", "cert"].map(str::to_owned);
     cluster.config.hba.push(HbaEntry { database, user, address, method });

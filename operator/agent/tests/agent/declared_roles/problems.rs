@@ -1,6 +1,7 @@
 //! A problem affects no more of a role than it must, and its advice works.
 
 use pgherd_core::postgres::roles::Lack;
+use pgherd_test_kit::wait_while;
 
 use super::*;
 
@@ -15,9 +16,6 @@ fn assert_one(problems: &[RoleProblem], lacks: &Lack, words: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_problem_is_named_and_the_rest_is_done() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     check_parts(&primary).await;
@@ -78,9 +76,6 @@ async fn check_other_owner(primary: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_extension_is_updated_in_another_session_than_the_one_that_read_the_catalog() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let with_version = |version: &str| {
@@ -103,11 +98,7 @@ async fn an_extension_is_updated_in_another_session_than_the_one_that_read_the_c
             )
             .await
         };
-        let deadline = Instant::now() + TIMEOUT;
-        while count("ALTER EXTENSION%").await == "0" {
-            assert!(Instant::now() < deadline, "no update has begun");
-            sleep(Duration::from_millis(50)).await;
-        }
+        wait_while("no update has begun", async || count("ALTER EXTENSION%").await == "0").await;
         let readers = count("%pg_available_extension_versions%").await;
         locker.execute("COMMIT").await.unwrap();
         readers

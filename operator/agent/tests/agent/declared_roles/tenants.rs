@@ -37,9 +37,6 @@ async fn list_reachable(admin: &Session, role: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_namespace_reaches_no_role_or_database_of_another_one() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let agent = &primary.agent;
@@ -106,9 +103,6 @@ async fn a_namespace_reaches_no_role_or_database_of_another_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ordinary_comment_opens_no_boundary_even_for_a_role_of_0_8_0() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let of_0_8_0 = "CREATE ROLE wiki LOGIN; COMMENT ON ROLE wiki IS 'pgherd.dev/namespace=a'";
@@ -129,9 +123,6 @@ async fn an_ordinary_comment_opens_no_boundary_even_for_a_role_of_0_8_0() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_right_to_connect_follows_a_database_that_is_handed_over_and_back() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let admin = run(&primary, "postgres", "CREATE ROLE strict LOGIN NOINHERIT").await;

@@ -4,24 +4,19 @@ use std::{collections::BTreeSet, time::Duration};
 
 use pgherd_agent::archive::{shared::own_location, window::check_backups};
 use pgherd_core::agent_api::BackupVerdict;
+use pgherd_test_kit::server::Server;
 use tokio::time::{sleep, timeout};
 
 use super::*;
-use crate::{
-    restores::back_up,
-    support::minio::{self, Minio},
-};
+use crate::restores::back_up;
 
 /// Far less than the ten minutes between two regular looks at the store.
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_segment_that_the_archive_command_has_discarded_is_uploaded_before_the_next_regular_look() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = build_cluster(1);
-    let minio = Minio::start(cluster.root.path()).await;
+    let minio = Server::start_minio(cluster.root.path()).await;
     (cluster.config.store, cluster.executable) = (Some(minio.config.clone()), "/bin/true".into());
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let (app, store) = (session(&primary, "app").await, minio.store().await);

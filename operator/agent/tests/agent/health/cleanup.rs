@@ -4,9 +4,6 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_that_refuses_transaction_ids_says_so_and_names_what_holds_them() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = build_cluster(1);
     for (name, value) in [
         ("autovacuum_freeze_max_age", "100000"),

@@ -7,7 +7,7 @@ use pgherd_core::{agent_api::Phase, cluster::register::Term};
 
 use super::build_cluster;
 use crate::support::{
-    Instance, ran_as_postgres,
+    Instance,
     takeover::{bring_up, claim, has_aside, seal_all, session, streams, wait_for, wait_released, written},
 };
 
@@ -22,9 +22,6 @@ async fn count_orders(instance: &Instance) -> i64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_checksum_failure_is_remembered_until_the_instance_is_rebuilt() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(2);
     let [primary, replica]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
     let writer = session(&primary, "app").await;
@@ -63,9 +60,6 @@ async fn a_checksum_failure_is_remembered_until_the_instance_is_rebuilt() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_its_wal_is_rebuilt_and_keeps_the_folder_of_another_database() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(2);
     let [primary, replica]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
     session(&primary, "app").await.execute(FILL).await.unwrap();
@@ -93,9 +87,6 @@ async fn a_replica_without_its_wal_is_rebuilt_and_keeps_the_folder_of_another_da
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_with_an_empty_local_state_can_be_rebuilt() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(2);
     let [primary, replica]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
     session(&primary, "app").await.execute(FILL).await.unwrap();
@@ -114,9 +105,6 @@ async fn a_replica_with_an_empty_local_state_can_be_rebuilt() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_pg_control_is_rebuilt_once() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(2);
     let [primary, replica]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
     session(&primary, "app").await.execute(FILL).await.unwrap();
@@ -139,9 +127,6 @@ async fn a_replica_without_pg_control_is_rebuilt_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_without_pg_control_keeps_its_data_until_another_one_serves() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(2);
     let [primary, replica]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
     session(&primary, "app").await.execute(FILL).await.unwrap();
@@ -174,9 +159,6 @@ async fn a_primary_without_pg_control_keeps_its_data_until_another_one_serves() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_data_of_another_database_stays_although_it_has_no_pg_control() {
-    if ran_as_postgres() {
-        return;
-    }
     let (cluster, other) = (build_cluster(2), build_cluster(1));
     let (mut ours, mut theirs) = tokio::join!(bring_up(&cluster, 1), bring_up(&other, 1));
     theirs.remove(0).terminate().await;

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::build_cluster;
 use crate::support::{
-    Instance, ran_as_postgres,
+    Instance,
     takeover::{TIMEOUT, bring_up, claim, seal_all, session, wait_for},
 };
 
@@ -23,9 +23,6 @@ async fn can_be_rewound_from(instance: &Instance) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_answers_without_the_database_and_creates_it_again() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(1);
     let primary = bring_up(&cluster, 1).await.remove(0);
     session(&primary, "app").await.execute(DROP).await.unwrap();
@@ -38,9 +35,6 @@ async fn a_primary_answers_without_the_database_and_creates_it_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_drop_of_the_applications_database_is_reported_until_it_is_back() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(1);
     let primary = bring_up(&cluster, 1).await.remove(0);
     let admin = session(&primary, "postgres").await;
@@ -54,9 +48,6 @@ async fn the_drop_of_the_applications_database_is_reported_until_it_is_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_the_database_is_promoted() {
-    if ran_as_postgres() {
-        return;
-    }
     let cluster = build_cluster(2);
     let [primary, replica]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
     let admin = session(&primary, "app").await;

@@ -8,7 +8,7 @@ use tokio_postgres::NoTls;
 
 use super::build_cluster;
 use crate::support::{
-    Instance, ran_as_postgres,
+    Instance,
     takeover::{bring_up, session, wait_for},
 };
 
@@ -26,9 +26,6 @@ fn is_repaired(status: &InstanceStatus, fault: &str) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn own_roles_are_restored_after_a_failed_login_and_an_error_that_stays_is_reported() {
-    if ran_as_postgres() {
-        return;
-    }
     let mut cluster = build_cluster(1);
     cluster.config.has_pooler = true;
     let primary = bring_up(&cluster, 1).await.pop().unwrap();

@@ -6,15 +6,12 @@ use pgherd_agent::volume::wal_dir::list;
 
 use super::build_cluster;
 use crate::support::{
-    Instance, ran_as_postgres,
+    Instance,
     takeover::{bring_up, streams, wait_for, wait_write},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_deletes_its_old_wal_only_if_the_primary_has_it() {
-    if ran_as_postgres() {
-        return;
-    }
     let (cluster, other) = (build_cluster(2), build_cluster(1));
     let wal = cluster.layout("c-1").volume.with_file_name("wal");
     fs::create_dir(&wal).unwrap();

@@ -8,13 +8,10 @@ use std::{
 };
 
 use pgherd_agent::postgres::binaries::Binaries;
+use pgherd_test_kit::{again, server::Server};
 use tempfile::TempDir;
 
-use crate::support::{
-    archive::CLIENT,
-    minio::{self, ChosenStore},
-    ran_as_postgres_with, write_certificates,
-};
+use crate::support::{archive::CLIENT, write_certificates};
 
 /// Names the folder of the programs that the agents find.
 const PROGRAMS: &str = "PGHERD_LIVES_PROGRAMS";
@@ -42,10 +39,10 @@ ALTER DATABASE template1 RENAME TO app
 END
 "#;
 
-/// Runs the test again as the user `postgres`, with the programs above; true when that was done.
+/// Runs the test again with the programs above; true when that was done.
 pub(super) fn ran_on_stage() -> bool {
-    if env::var_os(PROGRAMS).is_some() {
-        return ran_as_postgres_with(&[]);
+    if again::is_second_run() {
+        return false;
     }
     let usual = || Binaries::observe().unwrap().program("");
     let real = env::var_os("PGHERD_PG_BIN").map_or_else(usual, PathBuf::from);
@@ -60,18 +57,13 @@ pub(super) fn ran_on_stage() -> bool {
     }
     let programs = folder.path().display().to_string();
     let path = format!("{programs}:{}", env::var("PATH").unwrap());
-    let variables = [
-        ("PATH", path),
-        (PROGRAMS, programs),
-        ("PGHERD_PG_BIN", real.display().to_string()),
-        minio::share(folder.path()),
-    ];
-    assert!(ran_as_postgres_with(&variables), "this test must be started as root");
+    let variables = [("PATH", path), (PROGRAMS, programs), ("PGHERD_PG_BIN", real.display().to_string())];
+    again::run_with(&variables);
     true
 }
 
 pub(super) struct Stage {
-    pub(super) minio: ChosenStore,
+    pub(super) minio: Server,
     pub(super) folder: TempDir,
     /// What archive_command and restore_command call.
     pub(super) client: PathBuf,
@@ -87,7 +79,7 @@ impl Stage {
         let template = folder.path().join("template");
         let made = Command::new("sh").args(["-c", TEMPLATE]).arg(&template).output().unwrap();
         assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-        let mut minio = ChosenStore::start(folder.path()).await;
+        let mut minio = Server::start_for_proxy(folder.path()).await;
         // Without a CA of its own, each client parses all public ones.
         write_certificates(folder.path());
         minio.config.ca_file = Some(folder.path().join("ca.crt").display().to_string());

@@ -9,7 +9,6 @@ use pgherd_core::{
 use super::{Server, ask, reach, repeat, request};
 use crate::support::{
     answers::{ask_answers, assert_same_answers, set_up_answers},
-    ran_as_postgres,
     takeover::session,
 };
 
@@ -26,9 +25,6 @@ async fn sort_in_german(server: &mut Server) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_role_gets_the_same_answers_after_the_writes_have_moved() {
-    if ran_as_postgres() {
-        return;
-    }
     let (mut source, own) = tokio::join!(Server::start(), Server::start());
     sort_in_german(&mut source).await;
     set_up_answers(&source.instance).await;
@@ -48,9 +44,6 @@ async fn each_role_gets_the_same_answers_after_the_writes_have_moved() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_does_not_come_along_is_named() {
-    if ran_as_postgres() {
-        return;
-    }
     let parameters = [("timezone", "Europe/Berlin"), ("search_path", "sales"), ("shop.key", "hush")];
     let (mut source, own) = tokio::join!(Server::start_with(&parameters), Server::start());
     sort_in_german(&mut source).await;

@@ -1,31 +1,17 @@
 //! The superuser of a migration: its password is in no log, and it can be dropped at any time.
 
-use std::process::Command;
-
 use pgherd_agent::api::roles::apply_roles;
 use pgherd_core::{
     agent_api::{MigrationGoal, MigrationPhase},
     postgres::roles::RolesRequest,
 };
-use pgherd_test_stores::name_this_test;
+use pgherd_test_kit::again;
 
 use super::{Server, ask, reach, repeat, request};
-use crate::support::{THIS_PROGRAM, ran_as_postgres};
 
 /// The servers log to this program's stderr, so the test runs again in a child. None in that child.
 fn run_for_log() -> Option<String> {
-    const IS_CHILD: &str = "PGHERD_TEST_CHILD";
-    if std::env::var_os(IS_CHILD).is_some() {
-        return None;
-    }
-    let output = Command::new(THIS_PROGRAM)
-        .args(["--exact", &name_this_test(), "--include-ignored", "--nocapture"])
-        .env(IS_CHILD, "1")
-        .output()
-        .unwrap();
-    let log = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.status.success(), "{log}");
-    Some(log)
+    (!again::is_second_run()).then(|| again::run_with(&[]))
 }
 
 async fn drop_login(server: &Server) {
@@ -36,9 +22,6 @@ async fn drop_login(server: &Server) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_password_is_in_no_log_and_dropping_the_role_loses_nothing() {
-    if ran_as_postgres() {
-        return;
-    }
     if let Some(log) = run_for_log() {
         assert!(
             log.contains("could not connect to the publisher") && log.contains("statement: CREATE PUBLICATION"),

@@ -4,9 +4,6 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_transaction_is_named_and_no_client_is_cut_off() {
-    if ran_as_postgres() {
-        return;
-    }
     let (source, own) = tokio::join!(Server::start_with(&[("max_prepared_transactions", "1")]), Server::start());
     let tables = "CREATE ROLE crm; CREATE TABLE public.a (id int PRIMARY KEY); CREATE TABLE public.b (id int PRIMARY KEY); \
         ALTER TABLE public.a OWNER TO app; ALTER TABLE public.b OWNER TO crm";

@@ -8,17 +8,11 @@ use pgherd_core::agent_api::{MigrationGoal, MigrationPhase};
 use super::{Server, ask, reach};
 use crate::{
     imports::import_of,
-    support::{
-        minio,
-        takeover::{bring_up, session},
-    },
+    support::takeover::{bring_up, session},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_follower_lets_clients_in_and_leaves_the_migration_alone() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (source, own) = tokio::join!(Server::start(), Server::start());
     source.app.execute("CREATE TABLE public.things (id serial PRIMARY KEY, name text)").await.unwrap();
     source.insert().await;

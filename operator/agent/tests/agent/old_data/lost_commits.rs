@@ -32,7 +32,6 @@ use crate::{
         Cluster, Instance,
         archive::CLIENT,
         electing::wait_primary,
-        minio,
         takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_write},
     },
 };
@@ -77,9 +76,6 @@ async fn count_lost_rows(location: &ClusterLocation) -> i64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commits_that_only_a_backup_has_are_reported_and_kept() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut cluster, mut minio) = prepare_with_store().await;
     let primary = start_with_snapshot(&cluster).await;
     write_and_archive(&primary).await;
@@ -105,9 +101,6 @@ async fn commits_that_only_a_backup_has_are_reported_and_kept() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn old_data_that_goes_on_with_its_timeline_never_reaches_the_archive() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut cluster, mut minio) = prepare_with_store().await;
     let mut primary = start_with_snapshot(&cluster).await;
     back_up(&primary).await;
@@ -164,9 +157,6 @@ async fn old_data_that_goes_on_with_its_timeline_never_reaches_the_archive() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_tail_that_a_restore_has_discarded_is_not_reported_when_only_the_store_remembers_that() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let minio = cluster.archive_to_minio().await;
     let mut all = bring_up(&cluster, 2).await;

@@ -17,7 +17,7 @@ use super::site::{Site, archive_row, first_day, reconfigure, serve, wait_obstacl
 use crate::{
     restores::back_up,
     support::{
-        Cluster, minio,
+        Cluster,
         restoring::{has_ended, operate, request},
         rough::{SAVEPOINTS, begin_batch},
         takeover::{streams, wait_for, wait_write},
@@ -67,10 +67,6 @@ fn with_mask(mut cluster: Cluster) -> Cluster {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn every_archived_row_returns_after_three_losses_with_interrupted_takeovers() {
-    if minio::ran_as_postgres() {
-        return;
-    }
-
     let site = Site::new().await;
     let mut cluster = site.cluster("first");
     let mut primary = first_day(&cluster).await;
@@ -100,10 +96,6 @@ async fn every_archived_row_returns_after_three_losses_with_interrupted_takeover
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_in_place_to_before_a_takeover_keeps_archiving_and_survives_the_next_loss() {
-    if minio::ran_as_postgres() {
-        return;
-    }
-
     let site = Site::new().await;
     let [first, second, third] = ["first", "second", "third"].map(|uid| site.cluster(uid));
     let primary = first_day(&first).await;
@@ -135,10 +127,6 @@ async fn a_restore_in_place_to_before_a_takeover_keeps_archiving_and_survives_th
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_that_fails_and_a_missing_identity_never_give_an_empty_database() {
-    if minio::ran_as_postgres() {
-        return;
-    }
-
     let mut site = Site::new().await;
     let recipients = vec![RECIPIENT.to_owned()];
     site.minio.config.encryption = Some(EncryptionConfig { recipients, identity_file: None });
@@ -173,10 +161,6 @@ async fn a_store_that_fails_and_a_missing_identity_never_give_an_empty_database(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_gap_in_the_archive_waits_for_the_user_and_then_ends_the_restore() {
-    if minio::ran_as_postgres() {
-        return;
-    }
-
     let site = Site::new().await;
     let [first, second] = ["first", "second"].map(|uid| site.cluster(uid));
     let primary = first_day(&first).await;
@@ -199,10 +183,6 @@ async fn a_gap_in_the_archive_waits_for_the_user_and_then_ends_the_restore() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_older_backup_stands_in_for_a_damaged_one() {
-    if minio::ran_as_postgres() {
-        return;
-    }
-
     let site = Site::new().await;
     let [first, second] = ["first", "second"].map(|uid| site.cluster(uid));
     let primary = first_day(&first).await;
@@ -227,10 +207,6 @@ async fn an_older_backup_stands_in_for_a_damaged_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_wait_for_the_former_cluster_names_the_backup_and_the_time_that_is_left() {
-    if minio::ran_as_postgres() {
-        return;
-    }
-
     let site = Site::new().await;
     let [first, mut second] = ["first", "second"].map(|uid| site.cluster(uid));
     let primary = first_day(&first).await;

@@ -29,18 +29,11 @@ use tokio_util::sync::CancellationToken;
 use super::site::{Site, archive_row, first_day, reconfigure, serve, wait_obstacle, wait_standing};
 use crate::{
     restores::{back_up, backup_options},
-    support::{
-        minio,
-        takeover::{bring_up, claim, seal_all, session, streams, wait_for, wait_write},
-    },
+    support::takeover::{bring_up, claim, seal_all, session, streams, wait_for, wait_write},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_replica_refuses_a_second_cluster_and_the_refusal_is_final() {
-    if minio::ran_as_postgres() {
-        return;
-    }
-
     let site = Site::new().await;
     let [first, mut second] = ["first", "second"].map(|uid| site.cluster(uid));
     let primary = first_day(&first).await;
@@ -63,10 +56,6 @@ async fn an_idle_replica_refuses_a_second_cluster_and_the_refusal_is_final() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_displaced_cluster_says_so_and_changes_no_wal_and_no_backup() {
-    if minio::ran_as_postgres() {
-        return;
-    }
-
     let site = Site::new().await;
     let cluster = site.cluster("first");
     let (primary, replica) = (first_day(&cluster).await, cluster.start("c-1", "uid-1"));
@@ -120,10 +109,6 @@ async fn a_displaced_cluster_says_so_and_changes_no_wal_and_no_backup() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_record_follows_its_cluster_and_no_other_one() {
-    if minio::ran_as_postgres() {
-        return;
-    }
-
     let site = Site::new().await;
     let first = site.cluster("first");
     let primary = serve(&first).await;

@@ -9,6 +9,7 @@ use pgherd_core::{
     backup::resume::{CurrentDatabase, Obstacle},
     cluster::register::{Register, VoterSet},
 };
+use pgherd_test_kit::server::Server;
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -17,13 +18,12 @@ use crate::{
     support::{
         Cluster, Instance,
         archive::CLIENT,
-        minio::Minio,
         takeover::{TIMEOUT, bring_up, first_register, wait_for, wait_write},
     },
 };
 
 pub(super) struct Site {
-    pub(super) minio: Minio,
+    pub(super) minio: Server,
     pub(super) folder: ClusterFolder,
     _root: tempfile::TempDir,
 }
@@ -31,7 +31,7 @@ pub(super) struct Site {
 impl Site {
     pub(super) async fn new() -> Self {
         let root = tempfile::tempdir_in("/tmp").unwrap();
-        let minio = Minio::start(root.path()).await;
+        let minio = Server::start_minio(root.path()).await;
         Self { folder: ClusterFolder::connect(&minio.config, "c").await.unwrap(), minio, _root: root }
     }
 

@@ -10,7 +10,7 @@ use super::site::{Site, insert};
 use crate::{
     origins::write_and_archive,
     support::{
-        Instance, minio,
+        Instance,
         takeover::{TIMEOUT, bring_up, first_register, wait_for},
         watched::connect_as_app,
     },
@@ -31,9 +31,6 @@ async fn recover_copy() -> (Site, Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_report_of_a_recovery_outlives_the_agent_but_not_the_cluster() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut site, copy) = recover_copy().await;
     let report = copy.agent.board.status().source.unwrap();
     copy.terminate().await;
@@ -48,9 +45,6 @@ async fn the_report_of_a_recovery_outlives_the_agent_but_not_the_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_admits_no_clients_until_its_masking_is_proven() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut site, copy) = recover_copy().await;
     for awaits_masking in [true, false] {
         site.cluster.config.awaits_masking = awaits_masking;
@@ -74,9 +68,6 @@ async fn a_copy_admits_no_clients_until_its_masking_is_proven() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_archives_nothing_until_its_masking_is_proven() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut site, copy) = recover_copy().await;
     write_and_archive(&copy).await;
     site.cluster.config.awaits_masking = true;

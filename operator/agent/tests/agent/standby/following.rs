@@ -7,7 +7,6 @@ use super::site::{Site, catch_up, count, follower, insert};
 use crate::{
     restores::back_up,
     support::{
-        minio,
         restoring::{has_ended, operate, request},
         takeover::{claim, has_aside, seal_all, session, wait_for, wait_without_aside, wait_write, written},
     },
@@ -15,9 +14,6 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_arrive_and_stay_without_the_store_and_nothing_is_archived() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
@@ -56,9 +52,6 @@ async fn rows_arrive_and_stay_without_the_store_and_nothing_is_archived() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn it_follows_a_failover_as_it_is_and_a_restore_in_place_by_a_new_copy() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (south, mut source) = Site::source(2).await;
     let (second, first) = (source.pop().unwrap(), source.pop().unwrap());
     let north = Site::standby_of(&first, 1).await;
@@ -96,9 +89,6 @@ async fn it_follows_a_failover_as_it_is_and_a_restore_in_place_by_a_new_copy() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_follower_that_retention_has_passed_copies_the_newer_backup() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let north = Site::standby_of(&primary, 1).await;

@@ -1,17 +1,14 @@
 //! What a standby asks of the store while its source is idle. The tests of `feed_state` count how often it asks.
 
 use pgherd_core::agent_api::Bootstrap;
-use pgherd_test_stores::proxy::Proxy;
+use pgherd_test_kit::proxy::Proxy;
 
 use super::site::{Site, catch_up};
-use crate::support::{minio, takeover::wait_for};
+use crate::support::takeover::wait_for;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_poll_takes_three_reads_and_no_listing() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let (mut north, proxy) = (Site::standby_of(&primary, 1).await, Proxy::start(&south.minio.config.endpoint));

@@ -12,7 +12,7 @@ use super::site::{Site, catch_up, count, count_former, insert, wait_verdict};
 use crate::{
     restores::back_up,
     support::{
-        Instance, minio,
+        Instance,
         takeover::{claim, has_aside, seal_all, wait_for, wait_register, wait_released, wait_write, wake},
     },
 };
@@ -45,9 +45,6 @@ fn assert_not_copied(instance: &Instance) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_there_and_back_loses_no_row_and_makes_no_copy() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut from, mut serving) = Site::source(2).await;
     let mut to = Site::standby_of(&serving[0], 2).await;
     let mut following = vec![to.start(0), to.start(1)];
@@ -79,9 +76,6 @@ async fn a_move_there_and_back_loses_no_row_and_makes_no_copy() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_move() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
@@ -125,9 +119,6 @@ async fn a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_mov
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_source_that_went_on_with_the_same_timeline_number_is_copied_anew_and_its_data_stays() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut south, source) = Site::source(1).await;
     let mut north = Site::standby_of(&source[0], 1).await;
     let one = north.start(0);

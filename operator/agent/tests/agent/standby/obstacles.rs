@@ -4,16 +4,12 @@ use pgherd_core::{agent_api::Demand, cluster::retirement::register_retiring};
 
 use super::site::{Site, catch_up, count, follower, insert};
 use crate::support::{
-    minio,
     rough::{SAVEPOINTS, begin_batch},
     takeover::{session, wait_for, wait_register, wait_write, wake},
 };
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_standby_that_admits_no_session_says_why_and_is_promoted() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (_south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
@@ -37,9 +33,6 @@ async fn a_standby_that_admits_no_session_says_why_and_is_promoted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_accepted_token_ends_a_reader_that_blocks_the_replay() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
@@ -64,9 +57,6 @@ async fn an_accepted_token_ends_a_reader_that_blocks_the_replay() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_failed_fetch_does_not_end_the_catching_up_before_a_promotion() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;

@@ -20,7 +20,7 @@ use super::{
     site::{Site, catch_up, count_former, follower, insert, wait_verdict},
 };
 use crate::support::{
-    Instance, minio,
+    Instance,
     takeover::{TIMEOUT, wait_for},
 };
 
@@ -43,9 +43,6 @@ fn find_trouble(status: &InstanceStatus) -> Option<TroubleKind> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_used_token_promotes_no_second_standby_and_its_source_learns_of_it() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let (mut east, mut west) = (Site::standby_of(&primary, 1).await, Site::standby_of(&primary, 1).await);
@@ -68,9 +65,6 @@ async fn a_used_token_promotes_no_second_standby_and_its_source_learns_of_it() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
@@ -92,9 +86,6 @@ async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody()
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn promoted_data_follows_its_old_source_again_only_with_a_new_archive() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
@@ -131,9 +122,6 @@ async fn promoted_data_follows_its_old_source_again_only_with_a_new_archive() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_standby_learns_that_its_source_has_left_the_archive() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let north = Site::standby_of(&primary, 1).await;

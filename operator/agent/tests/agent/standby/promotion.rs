@@ -10,16 +10,10 @@ use pgherd_core::{
 };
 
 use super::site::{Site, catch_up, count, follower, insert, wait_verdict};
-use crate::support::{
-    minio,
-    takeover::{session, wait_for},
-};
+use crate::support::takeover::{session, wait_for};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_promotion_needs_no_store_and_goes_on_after_its_agent_was_killed() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (mut south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 2).await;
@@ -74,9 +68,6 @@ async fn a_promotion_needs_no_store_and_goes_on_after_its_agent_was_killed() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_promotion_first_replays_what_the_archive_still_offers() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (_south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
@@ -96,9 +87,6 @@ async fn a_promotion_first_replays_what_the_archive_still_offers() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_follower_that_somebody_promotes_by_hand_is_stopped_and_copied_anew() {
-    if minio::ran_as_postgres() {
-        return;
-    }
     let (_south, mut source) = Site::source(1).await;
     let primary = source.pop().unwrap();
     let north = Site::standby_of(&primary, 1).await;

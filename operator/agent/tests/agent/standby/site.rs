@@ -14,6 +14,7 @@ use pgherd_core::{
         transitions::register_observed,
     },
 };
+use pgherd_test_kit::server::Server;
 use tempfile::TempDir;
 
 use crate::{
@@ -22,7 +23,6 @@ use crate::{
     support::{
         Cluster, Instance,
         archive::CLIENT,
-        minio::Minio,
         takeover::{TIMEOUT, bring_up, first_register, streams, wait_for, wait_write, wake, written},
     },
 };
@@ -30,7 +30,7 @@ use crate::{
 /// A cluster and its object store.
 pub(super) struct Site {
     pub(super) cluster: Cluster,
-    pub(super) minio: Minio,
+    pub(super) minio: Server,
     _store: TempDir,
 }
 
@@ -38,7 +38,7 @@ impl Site {
     async fn new(register: Register, instances: u32) -> Self {
         let store = tempfile::tempdir_in("/tmp").unwrap();
         let (minio, mut cluster) =
-            (Minio::start(store.path()).await, Cluster::new(MemoryRegister::new(register), instances));
+            (Server::start_minio(store.path()).await, Cluster::new(MemoryRegister::new(register), instances));
         cluster.stand_in(CLIENT);
         cluster.config.store = Some(minio.config.clone());
         cluster.config.initdb.wal_segment_size = Some(1);

@@ -5,7 +5,6 @@ pub mod answers;
 pub mod archive;
 pub mod copies;
 pub mod electing;
-pub mod minio;
 pub mod programs;
 pub mod restoring;
 pub mod rough;
@@ -16,14 +15,9 @@ pub mod watched;
 use std::{
     collections::BTreeMap,
     fs,
-    net::TcpListener,
-    os::unix::{fs::PermissionsExt, process::CommandExt},
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
-    process::Command,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering},
-    },
+    sync::Arc,
 };
 
 use pgherd_agent::{
@@ -44,7 +38,8 @@ use pgherd_core::{
     agent_api::{Bootstrap, InstanceConfig, paths::SERVER_CA},
     backup::record::StoreConfig,
 };
-use pgherd_test_stores::name_this_test;
+pub use pgherd_test_kit::free_port;
+use pgherd_test_kit::server::Server;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -54,60 +49,6 @@ use tokio::{
 
 /// The test that runs, found without its path: root's home, where it may lie, is closed to the user `postgres`.
 pub const THIS_PROGRAM: &str = "/proc/self/exe";
-
-/// PostgreSQL refuses to run as root: runs this test again as the user `postgres`; true when that was done.
-pub fn ran_as_postgres() -> bool {
-    ran_as_postgres_with(&[])
-}
-
-/// [`ran_as_postgres`] with more in the environment.
-pub fn ran_as_postgres_with(env: &[(&str, String)]) -> bool {
-    if std::env::var_os("PGHERD_TEST_LOG").is_some() {
-        let _ = tracing_subscriber::fmt().with_max_level(tracing::Level::INFO).with_writer(std::io::stderr).try_init();
-    }
-    if !nix::unistd::getuid().is_root() {
-        return false;
-    }
-    let test = name_this_test();
-    let passwd = fs::read_to_string("/etc/passwd").unwrap();
-    let fields: Vec<&str> =
-        passwd.lines().find(|line| line.starts_with("postgres:")).expect("a user postgres").split(':').collect();
-    let (uid, gid): (u32, u32) = (fields[2].parse().unwrap(), fields[3].parse().unwrap());
-    // A file, because a server that a failed test leaves behind would keep a pipe open.
-    let log = tempfile::NamedTempFile::new().unwrap();
-    let status = Command::new(THIS_PROGRAM)
-        .stdout(log.as_file().try_clone().unwrap())
-        .stderr(log.as_file().try_clone().unwrap())
-        .args(["--exact", &test, "--include-ignored", "--nocapture"])
-        .current_dir("/")
-        .env("TMPDIR", "/tmp")
-        .env("HOME", "/tmp")
-        .envs(env.iter().map(|(name, value)| (name, value)))
-        .uid(uid)
-        .gid(gid)
-        .status()
-        .unwrap();
-    let printed = String::from_utf8_lossy(&fs::read(log.path()).unwrap()).into_owned();
-    print!("{printed}");
-    let failure: Vec<&str> = printed.lines().skip_while(|line| !line.contains("panicked at")).take(4).collect();
-    assert!(status.success(), "{test} failed as the user postgres: {}", failure.join("\n"));
-    true
-}
-
-/// A port that nobody listens on now, from below the range that the kernel gives to outgoing connections (32768 and up): from there
-/// a connection of another test could take it before the server listens, or while it is restarted.
-pub fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    // Tests that run in processes of their own begin far from each other.
-    let first = std::process::id().wrapping_mul(97);
-    loop {
-        let offset = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 12_000;
-        let port = 18_000 + u16::try_from(offset).unwrap();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
-}
 
 /// Writes `ca.crt`, `server-ca.crt`, `tls.*`, `replication.*` and, for the test, `operator.*`.
 pub fn write_certificates(folder: &Path) {
@@ -178,6 +119,9 @@ impl Cluster {
     }
 
     pub fn within(parent: &Path, register: MemoryRegister, instances: u32) -> Self {
+        if std::env::var_os("PGHERD_TEST_LOG").is_some() {
+            let _started_before = tracing_subscriber::fmt().with_writer(std::io::stderr).try_init();
+        }
         let root = tempfile::Builder::new().prefix("pgherd").tempdir_in(parent).unwrap();
         write_certificates(&root.path().join("certificates"));
         let app = root.path().join("app");
@@ -253,8 +197,8 @@ impl Cluster {
     }
 
     /// Starts a MinIO, to which the instances archive for as long as the returned value lives.
-    pub async fn archive_to_minio(&mut self) -> minio::Minio {
-        let minio = minio::Minio::start(self.root.path()).await;
+    pub async fn archive_to_minio(&mut self) -> Server {
+        let minio = Server::start_minio(self.root.path()).await;
         self.stand_in(archive::CLIENT);
         self.config.store = Some(minio.config.clone());
         minio

@@ -7,11 +7,7 @@ use std::{
 };
 
 use pgherd_agent::postgres::binaries::Binaries;
-
-use super::{minio, ran_as_postgres_with};
-
-/// Set where the test runs with them.
-const FAKED: &str = "PGHERD_FAKE_REWIND";
+use pgherd_test_kit::again;
 
 fn write(folder: &Path, pg_rewind: &str) {
     let real = Binaries::observe().unwrap();
@@ -23,16 +19,13 @@ fn write(folder: &Path, pg_rewind: &str) {
     fs::set_permissions(folder.join("pg_rewind"), fs::Permissions::from_mode(0o755)).unwrap();
 }
 
-/// [`minio::ran_as_postgres`] with this script as pg_rewind.
+/// Runs the test again with this script as pg_rewind. True when that was done.
 pub fn ran_with_rewind(pg_rewind: &str) -> bool {
-    if std::env::var_os(FAKED).is_some() {
-        assert!(!ran_as_postgres_with(&[]));
+    if again::is_second_run() {
         return false;
     }
-    assert!(nix::unistd::getuid().is_root(), "this test must be started as root");
-    let (programs, shared) = (tempfile::tempdir_in("/tmp").unwrap(), tempfile::tempdir_in("/tmp").unwrap());
+    let programs = tempfile::tempdir_in("/tmp").unwrap();
     write(programs.path(), pg_rewind);
-    let path = format!("{}:{}", programs.path().display(), std::env::var("PATH").unwrap());
-    assert!(ran_as_postgres_with(&[("PATH", path), (FAKED, "1".to_owned()), minio::share(shared.path())]));
+    again::run_with(&[("PATH", format!("{}:{}", programs.path().display(), std::env::var("PATH").unwrap()))]);
     true
 }

@@ -1,30 +1,26 @@
 //! Makes a small database as slow as a large one: `slow_disk.c` delays each write of a process of PostgreSQL.
 
-use std::{
-    fs,
-    os::unix::fs::{PermissionsExt, symlink},
-    process::Command,
-    time::Duration,
-};
+use std::{fs, os::unix::fs::symlink, process::Command, time::Duration};
 
-use super::{Cluster, ran_as_postgres, ran_as_postgres_with};
+use pgherd_test_kit::again;
+
+use super::Cluster;
 
 const LIBRARY: &str = "slow_disk.so";
 
-/// [`ran_as_postgres`] with the library loaded into each PostgreSQL.
+/// Runs the test again with the library loaded into each PostgreSQL. True when that was done.
 pub fn ran_with_slow_disk() -> bool {
-    if std::env::var("LD_PRELOAD").is_ok_and(|libraries| libraries.ends_with(LIBRARY)) {
-        return ran_as_postgres();
+    if again::is_second_run() {
+        return false;
     }
-    assert!(nix::unistd::getuid().is_root(), "this test must be started as root");
     let folder = tempfile::tempdir_in("/tmp").unwrap();
-    fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
     let (source, library) = (folder.path().join("slow_disk.c"), folder.path().join(LIBRARY));
     fs::write(&source, include_str!("slow_disk.c")).unwrap();
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", "-Wall", "-Wextra", "-Werror", "-o"]).args([&library, &source]);
     assert!(compiler.status().unwrap().success(), "slow_disk.c does not compile");
-    ran_as_postgres_with(&[("LD_PRELOAD", library.display().to_string())])
+    again::run_with(&[("LD_PRELOAD", library.display().to_string())]);
+    true
 }
 
 /// A process whose writes can be delayed.

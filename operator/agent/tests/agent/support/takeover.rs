@@ -8,12 +8,11 @@ use pgherd_core::{
     cluster::register::{Holder, Register, Term, Voter, VoterSet},
     postgres::lsn::Lsn,
 };
+pub use pgherd_test_kit::TIMEOUT;
+use pgherd_test_kit::wait_while;
 use tokio::time::{Instant, sleep};
 
 use super::{Cluster, Instance};
-
-/// A deadline that only a hang misses.
-pub const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The register of a new cluster, held by `c-0`.
 pub fn first_register() -> Register {
@@ -55,11 +54,7 @@ pub fn has_aside(instance: &Instance) -> bool {
 
 /// Waits until none is.
 pub async fn wait_without_aside(instance: &Instance) {
-    let end = Instant::now() + Duration::from_secs(60);
-    while has_aside(instance) {
-        assert!(Instant::now() < end, "what was moved aside is still there");
-        sleep(Duration::from_millis(50)).await;
-    }
+    wait_while("what was moved aside is still there", async || has_aside(instance)).await;
 }
 
 pub async fn session(instance: &Instance, database: &str) -> Session {

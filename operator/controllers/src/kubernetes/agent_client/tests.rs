@@ -6,7 +6,7 @@ use pgherd_core::{
     agent_api::ArchiveFinding,
     cluster::register::{MemberId, Term},
 };
-use pgherd_test_stores::agent::Pki;
+use pgherd_test_kit::agent::Pki;
 
 use super::*;
 

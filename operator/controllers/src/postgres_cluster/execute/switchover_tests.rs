@@ -18,7 +18,7 @@ use pgherd_core::{
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 use pgherd_crds::{Reason, names::keys};
-use pgherd_test_stores::agent::Pki;
+use pgherd_test_kit::agent::Pki;
 
 use super::{
     tests::{Api, REQUIRED, at_address, client, see},

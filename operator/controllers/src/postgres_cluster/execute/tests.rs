@@ -14,7 +14,7 @@ use pgherd_core::{
     postgres::lsn::Lsn,
 };
 use pgherd_protocol::lease::parse_lease;
-use pgherd_test_stores::agent::Pki;
+use pgherd_test_kit::agent::Pki;
 use serde_json::{Value, json};
 
 use super::*;

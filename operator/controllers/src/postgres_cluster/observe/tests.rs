@@ -6,7 +6,7 @@ use std::{
 };
 
 use pgherd_core::{agent_api::AGENT_PORT, postgres::lsn::Lsn};
-use pgherd_test_stores::agent::Pki;
+use pgherd_test_kit::agent::Pki;
 use tokio::net::TcpListener;
 
 use super::{

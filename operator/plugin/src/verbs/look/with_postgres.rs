@@ -4,9 +4,6 @@
 mod accidents;
 mod claims;
 mod leftovers;
-#[expect(dead_code, reason = "the tests of backups use the rest")]
-#[path = "../../../../tests/streams/postgres.rs"]
-mod postgres;
 mod random;
 mod saved_rows;
 mod scene;
@@ -14,3 +11,5 @@ mod site;
 mod take_backs;
 mod takes;
 mod undos;
+
+use pgherd_test_kit::postgres;

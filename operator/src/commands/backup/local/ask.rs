@@ -166,7 +166,7 @@ impl Lines {
 
 #[cfg(test)]
 mod tests {
-    use pgherd_test_stores::agent::Pki;
+    use pgherd_test_kit::agent::Pki;
     use serde_json::{from_value, json};
 
     use super::*;

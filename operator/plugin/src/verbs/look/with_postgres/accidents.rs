@@ -1,6 +1,10 @@
 //! Common accidents. After each repair, pg_dump must show what it showed before the accident.
 
-use super::{postgres::run, site::Site, takes::take};
+use super::{
+    postgres::run,
+    site::{Shop, Site},
+    takes::take,
+};
 
 const MANUAL: &str = include_str!("../../../../../../docs/look-reference.md");
 

@@ -2,7 +2,7 @@
 
 use super::{
     leftovers::expect_left,
-    site::{Scene, Site},
+    site::{Scene, Shop, Site},
 };
 use crate::{cli::Inclusion, entry_id::EntrySpan, verbs::look::loss::list_shown};
 

@@ -1,6 +1,9 @@
 //! An undo that leaves damage says so, and a merge repairs what can be repaired.
 
-use super::{site::Site, undos::expect_refusal};
+use super::{
+    site::{Shop, Site},
+    undos::expect_refusal,
+};
 use crate::{entry_id::EntrySpan, verbs::look::undo::plan::Outcome};
 
 pub(super) fn expect_left(outcome: &Outcome, words: &[&str]) {

@@ -14,7 +14,7 @@ use self::{
     accidents::{Drawn, Family},
     writes::Writes,
 };
-use super::site::{Scene, Site};
+use super::site::{Scene, Shop, Site};
 use crate::{cli::Inclusion, entry_id::EntrySpan, error::Error, verbs::look::loss::list_shown};
 
 #[tokio::test]

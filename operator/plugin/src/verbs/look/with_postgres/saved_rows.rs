@@ -1,6 +1,9 @@
 //! Who could dump a database before an undo can dump it afterwards, and nobody can read more than before.
 
-use super::{postgres::run, site::Site};
+use super::{
+    postgres::run,
+    site::{Shop, Site},
+};
 use crate::verbs::look::undo::take_back::TakeBack;
 
 const TABLES: &str = "CREATE ROLE dumper IN ROLE pg_read_all_data; SET ROLE app;

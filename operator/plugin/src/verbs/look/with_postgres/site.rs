@@ -5,12 +5,12 @@ use std::{
     fs,
     path::Path,
     process::{Command, Stdio},
-    time::{Duration, Instant},
 };
 
 use jiff::Timestamp;
 use pgherd_backup::losses::{self, LossSearch, Wanted};
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
+use pgherd_test_kit::wait_until;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
@@ -46,9 +46,16 @@ impl Server for Postgres {
     }
 }
 
-impl Postgres {
+/// A server with the database `shop`.
+pub(super) trait Shop {
     /// Runs a script that begins in `shop`, and returns what it prints.
-    pub(super) async fn run(&self, script: &str) -> String {
+    async fn run(&self, script: &str) -> String;
+    async fn await_answer(&self, query: &str, expected: &str);
+    fn dump(&self) -> Dump;
+}
+
+impl Shop for Postgres {
+    async fn run(&self, script: &str) -> String {
         let program = ["psql", "-qAtX", "--set=ON_ERROR_STOP=1", "shop"];
         let mut psql = Server::start(self, &program, Some(Stdio::piped())).unwrap();
         psql.stdin.take().unwrap().write_all(script.as_bytes()).await.unwrap();
@@ -57,15 +64,11 @@ impl Postgres {
         String::from_utf8(output.stdout).unwrap().trim().to_owned()
     }
 
-    pub(super) async fn await_answer(&self, query: &str, expected: &str) {
-        let deadline = Instant::now() + Duration::from_secs(120);
-        while self.sql(query) != expected {
-            assert!(Instant::now() < deadline, "{query} does not answer {expected}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+    async fn await_answer(&self, query: &str, expected: &str) {
+        wait_until(&format!("{query} answers {expected}"), async || self.sql(query) == expected).await;
     }
 
-    pub(super) fn dump(&self) -> Dump {
+    fn dump(&self) -> Dump {
         let text = String::from_utf8(
             run(self.client("pg_dump").args(["--create", "--exclude-schema=pgherd_saved_*", "shop"])).stdout,
         )

@@ -3,7 +3,7 @@
 use super::{
     claims::{NEWSLETTER, build_loop, stage_range},
     leftovers::expect_left,
-    site::{Flags, Scene, Site},
+    site::{Flags, Scene, Shop, Site},
 };
 use crate::{cli::Inclusion, error::Error, verbs::look::undo::take_back::TakeBack};
 

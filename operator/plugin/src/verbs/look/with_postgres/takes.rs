@@ -2,7 +2,10 @@
 
 use serde_json::Value;
 
-use super::{postgres::Postgres, site::Site};
+use super::{
+    postgres::Postgres,
+    site::{Shop, Site},
+};
 use crate::verbs::look::{rescue::Rescue, take::Take};
 
 pub(super) async fn take(site: &Site, look: &Postgres, table: &str) -> (Take, i64) {

@@ -1,6 +1,6 @@
 //! An undo among other work: later writes, later drops, locks and interruptions.
 
-use super::site::{Flags, Scene, Site};
+use super::site::{Flags, Scene, Shop, Site};
 use crate::error::Error;
 
 const SESSIONS: &str = "SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'pgherd_undo%'";

@@ -5,7 +5,7 @@
 use fastrand::Rng;
 
 use super::accidents::{Family, WRONG};
-use crate::verbs::look::with_postgres::site::Site;
+use crate::verbs::look::with_postgres::site::{Shop, Site};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Effect {

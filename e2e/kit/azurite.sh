@@ -4,7 +4,7 @@
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 
-SOURCE=$CHECKOUT/e2e/stores
+SOURCE=$CHECKOUT/e2e/kit
 # Root runs some tests as the user postgres, which can't enter root's home.
 if [ "$EUID" = 0 ]; then FOLDER=/var/cache/pgherd/azurite; else FOLDER=$CACHE/azurite; fi
 

@@ -2,16 +2,16 @@
 
 use std::{
     fs,
-    net::TcpListener,
     os::unix::{fs::PermissionsExt, process::CommandExt},
     path::{Path, PathBuf},
     process::{Command, Output},
-    sync::atomic::{AtomicU32, Ordering},
     time::Duration,
 };
 
 use pgherd_backup::replication::ConnectOptions;
 use tempfile::TempDir;
+
+use crate::free_port;
 
 /// Folder of PostgreSQL's programs.
 fn bin() -> PathBuf {
@@ -30,16 +30,12 @@ fn unprivileged() -> Option<(u32, u32)> {
     if !nix::unistd::geteuid().is_root() {
         return None;
     }
-    let passwd = fs::read_to_string("/etc/passwd").unwrap();
-    let find = |name: &str| {
-        let fields: Vec<_> = passwd.lines().find(|line| line.starts_with(&format!("{name}:")))?.split(':').collect();
-        Some((fields[2].parse().unwrap(), fields[3].parse().unwrap()))
-    };
+    let find = |name| nix::unistd::User::from_name(name).unwrap().map(|user| (user.uid.as_raw(), user.gid.as_raw()));
     Some(find("postgres").or_else(|| find("nobody")).expect("no unprivileged user"))
 }
 
 /// One of PostgreSQL's programs as the unprivileged user.
-pub(crate) fn program(name: &str) -> Command {
+pub fn program(name: &str) -> Command {
     let mut command = Command::new(bin().join(name));
     if let Some((user, group)) = unprivileged() {
         command.uid(user).gid(group);
@@ -49,13 +45,13 @@ pub(crate) fn program(name: &str) -> Command {
 }
 
 /// The major version of PostgreSQL's programs.
-pub(crate) fn major_version() -> u32 {
+pub fn major_version() -> u32 {
     let text = String::from_utf8(run(program("postgres").arg("--version")).stdout).unwrap();
     text.split([' ', '.']).find_map(|word| word.parse().ok()).unwrap()
 }
 
 /// Runs a command that must succeed.
-pub(crate) fn run(command: &mut Command) -> Output {
+pub fn run(command: &mut Command) -> Output {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let text = String::from_utf8_lossy(&output.stderr).into_owned();
     assert!(output.status.success(), "{command:?}: {text} {}", String::from_utf8_lossy(&output.stdout));
@@ -63,45 +59,30 @@ pub(crate) fn run(command: &mut Command) -> Output {
 }
 
 /// Hands a tree to the unprivileged user.
-pub(crate) fn hand_over(path: &Path) {
+pub fn hand_over(path: &Path) {
     if let Some((user, group)) = unprivileged() {
         run(Command::new("chown").arg("-R").arg(format!("{user}:{group}")).arg(path));
     }
 }
 
 /// A temporary directory that the unprivileged user can reach.
-pub(crate) fn workspace() -> TempDir {
+pub fn workspace() -> TempDir {
     let dir = tempfile::Builder::new().prefix("pgherd-backup-").tempdir_in("/tmp").unwrap();
     fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755)).unwrap();
     dir
 }
 
-/// A port that nobody listens on now, from below the range that the kernel gives to outgoing connections (32768 and up): from there
-/// a connection of another test could take it before the server listens, or while it is restarted.
-pub(crate) fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    // Tests that run in processes of their own begin far from each other.
-    let first = std::process::id().wrapping_mul(97);
-    loop {
-        let offset = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % 12_000;
-        let port = 18_000 + u16::try_from(offset).unwrap();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
-}
-
 /// A server; stopped when dropped.
-pub(crate) struct Postgres {
-    pub(crate) data: PathBuf,
-    pub(crate) sockets: PathBuf,
-    pub(crate) port: u16,
+pub struct Postgres {
+    pub data: PathBuf,
+    pub sockets: PathBuf,
+    pub port: u16,
     running: bool,
 }
 
 impl Postgres {
     /// A new cluster below `parent`, with page checksums and segments of `wal_segment_mb`, started.
-    pub(crate) fn create(parent: &Path, name: &str, wal_segment_mb: u32) -> Self {
+    pub fn create(parent: &Path, name: &str, wal_segment_mb: u32) -> Self {
         let server = Self::at(parent, name);
         fs::create_dir_all(&server.data).unwrap();
         hand_over(&server.data);
@@ -118,7 +99,7 @@ impl Postgres {
     }
 
     /// A server on a data directory that is there.
-    pub(crate) fn on(parent: &Path, name: &str) -> Self {
+    pub fn on(parent: &Path, name: &str) -> Self {
         let server = Self::at(parent, name);
         hand_over(&server.data);
         server.started()
@@ -137,7 +118,7 @@ impl Postgres {
     }
 
     /// Starts it with more options like `-c name=value`.
-    pub(crate) fn start(&mut self, more: &str) {
+    pub fn start(&mut self, more: &str) {
         let options = format!("-p {} -k {} -c listen_addresses=127.0.0.1 {more}", self.port, self.sockets.display());
         let log = self.sockets.join("log");
         let status = program("pg_ctl")
@@ -153,14 +134,14 @@ impl Postgres {
     }
 
     /// Stops it, like `fast` or `immediate`.
-    pub(crate) fn stop(&mut self, mode: &str) {
+    pub fn stop(&mut self, mode: &str) {
         if std::mem::take(&mut self.running) {
             let _ = program("pg_ctl").args(["stop", "-w", "-m", mode, "-D"]).arg(&self.data).output();
         }
     }
 
     /// CPU seconds of the server and of all its processes that have ended.
-    pub(crate) fn cpu_seconds(&self) -> f64 {
+    pub fn cpu_seconds(&self) -> f64 {
         let pid = fs::read_to_string(self.data.join("postmaster.pid")).unwrap();
         let stat = fs::read_to_string(format!("/proc/{}/stat", pid.lines().next().unwrap())).unwrap();
         let fields: Vec<f64> =
@@ -170,13 +151,13 @@ impl Postgres {
     }
 
     /// Runs SQL and gives the answer as text.
-    pub(crate) fn sql(&self, sql: &str) -> String {
+    pub fn sql(&self, sql: &str) -> String {
         let output = run(self.client("psql").args(["-X", "-A", "-t", "-v", "ON_ERROR_STOP=1", "-c", sql]));
         String::from_utf8(output.stdout).unwrap().trim().to_owned()
     }
 
     /// A tablespace in a folder of its own below `dir`, with a table in it; returns the folder.
-    pub(crate) fn make_tablespace(&self, dir: &Path) -> PathBuf {
+    pub fn make_tablespace(&self, dir: &Path) -> PathBuf {
         let place = dir.join("space");
         fs::create_dir(&place).unwrap();
         hand_over(&place);
@@ -186,7 +167,7 @@ impl Postgres {
     }
 
     /// A client program for this server.
-    pub(crate) fn client(&self, name: &str) -> Command {
+    pub fn client(&self, name: &str) -> Command {
         let mut command = program(name);
         command.env("PGHOST", &self.sockets).env("PGPORT", self.port.to_string());
         command.env("PGUSER", "postgres").env("PGDATABASE", "postgres");
@@ -194,13 +175,13 @@ impl Postgres {
     }
 
     /// pgbench tables of about 16 MB per unit of `scale`.
-    pub(crate) fn fill(&self, scale: u32) {
+    pub fn fill(&self, scale: u32) {
         run(self.client("pgbench").args(["-i", "-q", "-s", &scale.to_string()]));
         self.sql("CHECKPOINT");
     }
 
     /// A table of rows of 1920 bytes that do not compress.
-    pub(crate) fn fill_with_noise(&self, rows: u32) {
+    pub fn fill_with_noise(&self, rows: u32) {
         self.sql(&format!(
             "CREATE TABLE noise AS SELECT string_agg(sha256((n::text || m::text)::bytea), ''::bytea) AS b \
              FROM generate_series(1, {rows}) n, generate_series(1, 60) m GROUP BY n"
@@ -209,7 +190,7 @@ impl Postgres {
     }
 
     /// How to connect by the unix socket.
-    pub(crate) fn connect(&self) -> ConnectOptions {
+    pub fn connect(&self) -> ConnectOptions {
         ConnectOptions {
             host: self.sockets.to_str().unwrap().to_owned(),
             port: self.port,
@@ -231,7 +212,7 @@ impl Drop for Postgres {
 }
 
 /// Runs pg_verifybackup on a data directory that no server has touched yet.
-pub(crate) fn verify(data: &Path) {
+pub fn verify(data: &Path) {
     hand_over(data);
     run(program("pg_verifybackup").arg(data));
 }

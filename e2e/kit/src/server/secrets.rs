@@ -5,23 +5,24 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use pgherd_test_stores::{Tls, azurite, google};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
+use crate::{Tls, azurite, google};
+
 /// Garage takes keys only in this form.
-pub(crate) const USER: &str = "GK0123456789abcdef01234567";
-pub(crate) const PASSWORD: &str = "5ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e70123";
+pub const USER: &str = "GK0123456789abcdef01234567";
+pub const PASSWORD: &str = "5ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e70123";
 /// What [`write_credentials`] makes of both for Azure and Google.
-pub(crate) const CLOUD_SECRET: &str =
+pub const CLOUD_SECRET: &str =
     "GK0123456789abcdef01234567:5ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e75ec2e70123";
 
 /// The files that [`write_certificates`] has written for this folder.
-pub(crate) fn list_tls_files(folder: &Path) -> Tls {
+pub fn list_tls_files(folder: &Path) -> Tls {
     Tls { certificate: folder.join("public.crt"), key: folder.join("private.key"), ca: folder.with_extension("ca") }
 }
 
 /// Writes the files of a credentials Secret, for every kind of store.
-pub(crate) fn write_credentials(folder: &Path, user: &str, password: &str) -> String {
+pub fn write_credentials(folder: &Path, user: &str, password: &str) -> String {
     fs::create_dir_all(folder).unwrap();
     fs::write(folder.join("accessKeyId"), user).unwrap();
     fs::write(folder.join("secretAccessKey"), format!("{password}\n")).unwrap();

@@ -1,20 +1,30 @@
-//! Object stores that the tests run on this machine, among them the stand-ins for Azure and Google, and an imitation of an agent.
+//! What the tests with servers share: PostgreSQL, object stores with the stand-ins for Azure and Google, an imitation of an agent, ports and waiting.
 //! Nothing here reaches a real cloud or a metadata address.
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "only tests use this crate")]
 #![allow(missing_docs, reason = "only tests use this crate")]
 
+pub mod again;
 pub mod agent;
 pub mod azurite;
 pub mod garage;
 pub mod google;
 mod http;
+mod ports;
+pub mod postgres;
 pub mod proxy;
 pub mod s3;
 pub mod seaweedfs;
+pub mod server;
 pub mod tokens;
+mod wait;
 
 use std::{path::PathBuf, process::Command};
+
+pub use self::{
+    ports::free_port,
+    wait::{TIMEOUT, wait_until, wait_while},
+};
 
 /// The files of a server's certificate.
 #[derive(Clone, Debug)]
@@ -23,14 +33,6 @@ pub struct Tls {
     pub key: PathBuf,
     /// The CA that signed the certificate.
     pub ca: PathBuf,
-}
-
-/// The whole name of the test that calls it, for a test that starts itself again. With any other name, nothing would run and nothing fail.
-#[must_use]
-pub fn name_this_test() -> String {
-    let name = std::thread::current().name().unwrap_or_default().to_owned();
-    assert!(name.contains("::"), "call this in the test's own thread, and not in {name:?}");
-    name
 }
 
 /// A request with curl that takes no proxy, and fails if the answer is no success.

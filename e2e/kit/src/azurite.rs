@@ -24,7 +24,7 @@ pub fn render_key(secret: &str) -> String {
     BASE64_STANDARD.encode(secret)
 }
 
-/// Where e2e/stores/azurite.sh has installed it.
+/// Where e2e/kit/azurite.sh has installed it.
 fn find_program() -> PathBuf {
     let usual = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".cache/pgherd");
     let folders =

@@ -1,128 +1,40 @@
 //! Object stores in a temporary directory: MinIO, versitygw on plain files, Garage, SeaweedFS, Azurite, and MinIO behind a proxy that speaks as Google does.
 
-// The tests of verification include this file by its path, which changes where Rust looks for its modules.
-#[path = "server/secrets.rs"]
+mod brand;
 mod secrets;
 
 use std::{
     fs,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Command},
 };
 
-use pgherd_backup::store::{ObjectStore, StoreError};
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
+use pgherd_backup::store::ObjectStore;
 use pgherd_core::backup::{
     cloud::Cloud,
     record::{ClusterLocation, StoreConfig},
 };
-use pgherd_test_stores::{
+
+pub use self::{
+    brand::Brand,
+    secrets::{CLOUD_SECRET, PASSWORD, USER, list_tls_files, write_credentials},
+};
+use self::{brand::find_program, secrets::write_certificates};
+use crate::{
     azurite::{self, Azurite},
-    garage,
+    free_port, garage,
     google::{self, GoogleProxy},
     s3::{S3Server, Setup},
-    seaweedfs,
+    seaweedfs, wait_until,
 };
 
-use self::secrets::write_certificates;
-pub(crate) use self::secrets::{CLOUD_SECRET, PASSWORD, USER, list_tls_files, write_credentials};
-use crate::postgres::free_port;
-
-pub(crate) const BUCKET: &str = "backups";
+pub const BUCKET: &str = "backups";
 /// Where buckets are below in virtual-hosted style.
-pub(crate) const DOMAIN: &str = "s3.pgherd.test";
-
-/// Which program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Brand {
-    Minio,
-    Versity,
-    Garage,
-    SeaweedFs,
-    Azurite,
-    Google,
-}
-
-/// The variable's file, or the newest program in the cache whose name begins so, or that of this name on the PATH.
-fn find_program(variable: &str, name: &str) -> PathBuf {
-    if let Ok(path) = std::env::var(variable) {
-        return path.into();
-    }
-    let usual = || PathBuf::from(std::env::var("HOME").unwrap_or_default()).join(".cache/pgherd");
-    let cache = std::env::var_os("PGHERD_CACHE").map_or_else(usual, PathBuf::from);
-    let is_it = |path: &PathBuf| {
-        let file = path.file_name().and_then(|file| file.to_str()).unwrap_or_default();
-        path.is_file() && (file == name || file.strip_prefix(name).is_some_and(|rest| rest.starts_with("-v")))
-    };
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let on_path = || std::env::split_paths(&path).map(|folder| folder.join(name)).find(|path| path.is_file());
-    let is_bin = |folder: &PathBuf| folder.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"bin-"));
-    let cached = list_folder(cache).filter(is_bin).flat_map(list_folder).filter(is_it).max();
-    cached.or_else(on_path).unwrap_or_else(|| panic!("no {name}: run `make deps`, or set {variable}"))
-}
-
-impl Brand {
-    /// The store that `PGHERD_TEST_STORE` names, or else MinIO.
-    pub(crate) fn of_this_run() -> Self {
-        match std::env::var("PGHERD_TEST_STORE").as_deref() {
-            Err(_) | Ok("minio") => Self::Minio,
-            Ok("versitygw") => Self::Versity,
-            Ok("garage") => Self::Garage,
-            Ok("seaweedfs") => Self::SeaweedFs,
-            Ok("azurite") => Self::Azurite,
-            Ok("google") => Self::Google,
-            Ok(other) => panic!(
-                "PGHERD_TEST_STORE is {other}: it must be minio, versitygw, garage, seaweedfs, azurite or google"
-            ),
-        }
-    }
-
-    /// Itself if it speaks S3 and tests can manage its users, and else MinIO.
-    pub(crate) fn or_minio(self) -> Self {
-        if self == Self::Versity { self } else { Self::Minio }
-    }
-
-    /// The variable that says where the program of its S3 server lies.
-    pub(crate) fn variable(self) -> &'static str {
-        match self {
-            Self::Versity => "PGHERD_VERSITYGW",
-            _ => "PGHERD_MINIO",
-        }
-    }
-
-    /// The path of the store's program.
-    pub(crate) fn program(self) -> PathBuf {
-        let name = match self {
-            Self::Versity => "versitygw",
-            _ => "minio",
-        };
-        find_program(self.variable(), name)
-    }
-
-    /// Serves `folder` at `address`, by TLS if there are certificates in `tls`.
-    fn spawn(self, address: &str, folder: &Path, tls: Option<&Path>, domain: Option<&str>) -> Child {
-        let mut command = Command::new(self.program());
-        match self {
-            Self::Versity => {
-                command.args(["--quiet", "--port", address]);
-                if let Some(tls) = tls {
-                    command.arg("--cert").arg(tls.join("public.crt")).arg("--key").arg(tls.join("private.key"));
-                }
-                let users = folder.with_extension("users");
-                fs::create_dir_all(&users).unwrap();
-                command.arg("--iam-cache-disable").arg("--iam-dir").arg(users).arg("posix");
-                command.envs(domain.map(|domain| ("VGW_VIRTUAL_DOMAIN", domain)));
-                command.env("ROOT_ACCESS_KEY_ID", USER).env("ROOT_SECRET_ACCESS_KEY", PASSWORD);
-            }
-            _ => {
-                command.args(["server", "--quiet", "--address", address, "--console-address", "127.0.0.1:0"]);
-                command.args(tls.map(|tls| ["--certs-dir".into(), tls.as_os_str().to_owned()]).into_iter().flatten());
-                command.envs(domain.map(|domain| ("MINIO_DOMAIN", domain)));
-                command.env("MINIO_ROOT_USER", USER).env("MINIO_ROOT_PASSWORD", PASSWORD).env("MINIO_UPDATE", "off");
-            }
-        }
-        command.arg(folder).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
-    }
-}
+pub const DOMAIN: &str = "s3.pgherd.test";
 
 enum Program {
     /// MinIO or versitygw, whose buckets are folders.
@@ -133,16 +45,16 @@ enum Program {
 }
 
 /// A server with one bucket; stopped when dropped.
-pub(crate) struct Server {
+pub struct Server {
     brand: Brand,
     program: Program,
-    pub(crate) config: StoreConfig,
+    pub config: StoreConfig,
     folder: PathBuf,
 }
 
 impl Server {
     /// What most tests need: the store of this run. Garage and SeaweedFS are reached by TLS, and the others without it.
-    pub(crate) async fn start_plain(parent: &Path) -> Self {
+    pub async fn start_plain(parent: &Path) -> Self {
         match Brand::of_this_run() {
             brand @ (Brand::Garage | Brand::SeaweedFs) => Self::start(brand, parent).await,
             brand => Self::start_as(brand, parent).await,
@@ -150,27 +62,32 @@ impl Server {
     }
 
     /// Starts the store of this run without TLS, because the tests' proxy reads the requests.
-    pub(crate) async fn start_for_proxy(parent: &Path) -> Self {
+    pub async fn start_for_proxy(parent: &Path) -> Self {
         Self::start_as(Brand::of_this_run(), parent).await
     }
 
     /// Without TLS, for a test of what only S3 has.
-    pub(crate) async fn start_s3(parent: &Path) -> Self {
+    pub async fn start_s3(parent: &Path) -> Self {
         Self::start_as(Brand::of_this_run().or_minio(), parent).await
     }
 
+    /// MinIO without TLS, whatever the store of this run is. It can be frozen, and started again.
+    pub async fn start_minio(parent: &Path) -> Self {
+        Self::start_as(Brand::Minio, parent).await
+    }
+
     /// Without TLS, so that a proxy can stand before it.
-    pub(crate) async fn start_as(brand: Brand, parent: &Path) -> Self {
+    pub async fn start_as(brand: Brand, parent: &Path) -> Self {
         Self::start_with(brand, parent, None, None).await
     }
 
     /// By TLS, with a certificate of a private CA.
-    pub(crate) async fn start(brand: Brand, parent: &Path) -> Self {
+    pub async fn start(brand: Brand, parent: &Path) -> Self {
         Self::start_with(brand, parent, Some(&write_certificates(&parent.join("store-tls"), "127.0.0.1")), None).await
     }
 
     /// The same, with the bucket in the name of the host, for which alone the certificate is.
-    pub(crate) async fn start_virtual_hosted(brand: Brand, parent: &Path) -> Self {
+    pub async fn start_virtual_hosted(brand: Brand, parent: &Path) -> Self {
         let tls = write_certificates(&parent.join("store-tls"), &format!("{BUCKET}.{DOMAIN}"));
         Self::start_with(brand, parent, Some(&tls), Some(DOMAIN)).await
     }
@@ -203,19 +120,18 @@ impl Server {
 
     async fn start_program(brand: Brand, parent: &Path, tls: Option<&Path>, domain: Option<&str>) -> Self {
         let folder = parent.join("store");
-        fs::create_dir_all(&folder).unwrap();
+        fs::create_dir_all(folder.join(BUCKET)).unwrap();
         let port = free_port();
         let child = brand.spawn(&format!("127.0.0.1:{port}"), &folder, tls, domain);
         let config = build_s3_config(port, parent, tls, domain);
         let server = Self { brand, program: Program::S3(child), config, folder };
-        let store = server.store().await;
-        crate::wait_until("the store answers", async || {
-            matches!(store.probe().await, Err(StoreError::NoSuchBucket(_)))
-        })
-        .await;
-        fs::create_dir(server.folder.join(BUCKET)).unwrap();
-        crate::wait_until("the bucket is there", async || store.probe().await.is_ok()).await;
+        server.wait_up().await;
         server
+    }
+
+    async fn wait_up(&self) {
+        let store = self.store().await;
+        wait_until("the store answers", async || store.probe().await.is_ok()).await;
     }
 
     fn start_managed(brand: Brand, parent: &Path, tls: Option<&Path>, domain: Option<&str>) -> Self {
@@ -230,24 +146,24 @@ impl Server {
     }
 
     /// Where a proxy reaches a server of [`Self::start_plain`] without TLS.
-    pub(crate) fn http_endpoint(&self) -> String {
+    pub fn http_endpoint(&self) -> String {
         match &self.program {
             Program::Managed(server) => format!("http://127.0.0.1:{}", server.http_port),
             Program::S3(_) | Program::Azurite(_) => self.config.endpoint.clone(),
         }
     }
 
-    pub(crate) async fn store(&self) -> ObjectStore {
+    pub async fn store(&self) -> ObjectStore {
         ObjectStore::connect(&self.config).await.unwrap()
     }
 
     /// The place of a cluster whose system id is filled in by the first backup.
-    pub(crate) fn location(&self) -> ClusterLocation {
+    pub fn location(&self) -> ClusterLocation {
         ClusterLocation { store: self.config.clone(), cluster: "shop".to_owned(), system_id: String::new() }
     }
 
     /// None for the other brands.
-    pub(crate) fn azurite(&self) -> Option<&Azurite> {
+    pub fn azurite(&self) -> Option<&Azurite> {
         match &self.program {
             Program::Azurite(server) => Some(server),
             Program::S3(_) | Program::Managed(_) => None,
@@ -255,7 +171,7 @@ impl Server {
     }
 
     /// Multipart uploads that are open, whatever their key.
-    pub(crate) fn open_uploads(&self) -> usize {
+    pub fn open_uploads(&self) -> usize {
         match &self.program {
             Program::Managed(server) => server.count_open_uploads(BUCKET),
             Program::Azurite(server) => server.count_empty_blobs(BUCKET),
@@ -265,7 +181,7 @@ impl Server {
 
     /// The open uploads that another process should have found. On Google, nothing leads to an upload whose writer was killed
     /// before it wrote the placeholder. Such an upload has no parts.
-    pub(crate) fn findable_uploads(&self) -> usize {
+    pub fn findable_uploads(&self) -> usize {
         if self.brand != Brand::Google {
             return self.open_uploads();
         }
@@ -276,8 +192,7 @@ impl Server {
 
     /// Whether an open upload has got a whole part. Its folder alone proves less: it appears before the store has begun the upload.
     /// Stores that don't show their parts are asked whether an upload is open.
-    #[allow(dead_code, reason = "only the program `verification` uses it")]
-    pub(crate) fn has_uploaded_part(&self) -> bool {
+    pub fn has_uploaded_part(&self) -> bool {
         if !matches!(self.program, Program::S3(_)) {
             return self.open_uploads() > 0;
         }
@@ -296,7 +211,7 @@ impl Server {
     }
 
     /// Lets another pair of keys do everything. Only for MinIO and versitygw, and without TLS.
-    pub(crate) fn add_user(&self, key: &str, secret: &str) {
+    pub fn add_user(&self, key: &str, secret: &str) {
         match self.brand {
             Brand::Minio => {
                 let pair = ["--access-key", key, "--secret-key", secret];
@@ -309,7 +224,7 @@ impl Server {
     }
 
     /// Ends it.
-    pub(crate) fn remove_user(&self, key: &str) {
+    pub fn remove_user(&self, key: &str) {
         match self.brand {
             Brand::Minio => self.administrate(&["user", "svcacct", "rm", "store", key]),
             _ => self.administrate(&["delete-user", "--access", key]),
@@ -317,7 +232,7 @@ impl Server {
     }
 
     /// MinIO's client, which knows this server as `store`, with the rights of its owner. Only without TLS.
-    pub(crate) fn mc(&self) -> Command {
+    pub fn mc(&self) -> Command {
         let mut command = Command::new(find_program("PGHERD_MC", "mc"));
         command.arg("--config-dir").arg(self.folder.with_extension("mc")).arg("--quiet");
         let address = self.config.endpoint.trim_start_matches("http://");
@@ -344,7 +259,20 @@ impl Server {
         assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
     }
 
-    pub(crate) fn stop(&mut self) {
+    /// From now on connections are accepted, but get no answer.
+    pub fn freeze(&self) {
+        let Program::S3(child) = &self.program else { panic!("{:?} can't be frozen", self.brand) };
+        kill(Pid::from_raw(child.id().try_into().unwrap()), Signal::SIGSTOP).unwrap();
+    }
+
+    /// Starts a server of [`Self::start_minio`] after [`Self::stop`], with what it had.
+    pub async fn start_again(&mut self) {
+        let address = self.config.endpoint.trim_start_matches("http://");
+        self.program = Program::S3(self.brand.spawn(address, &self.folder, None, None));
+        self.wait_up().await;
+    }
+
+    pub fn stop(&mut self) {
         match &mut self.program {
             Program::Azurite(server) => server.stop(),
             Program::Managed(server) => server.stop(),
