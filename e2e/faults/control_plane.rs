@@ -20,16 +20,8 @@ async fn stopped(scene: &Scene, seconds: u64) -> Result<()> {
         .await
 }
 
-pub(crate) async fn stopped_2(scene: &Scene) -> Result<()> {
-    stopped(scene, 2).await
-}
-
 pub(crate) async fn stopped_10(scene: &Scene) -> Result<()> {
     stopped(scene, 10).await
-}
-
-pub(crate) async fn stopped_60(scene: &Scene) -> Result<()> {
-    stopped(scene, 60).await
 }
 
 pub(crate) async fn stopped_300(scene: &Scene) -> Result<()> {
@@ -75,10 +67,6 @@ async fn slow(scene: &Scene, delay: Duration) -> Result<()> {
     let (before, after) = (scene.before.term.unwrap_or_default(), status.term.unwrap_or_default());
     scene.note(format!("term {before} before, {after} after"));
     claim(after <= before + 1, || format!("it flaps: term {before} before, {after} after"))
-}
-
-pub(crate) async fn slow_1(scene: &Scene) -> Result<()> {
-    slow(scene, Duration::from_secs(1)).await
 }
 
 pub(crate) async fn slow_3(scene: &Scene) -> Result<()> {

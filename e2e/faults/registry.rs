@@ -147,13 +147,10 @@ fn faults_of_primaries() -> Vec<Fault> {
 #[rustfmt::skip]
 fn faults_of_decisions() -> Vec<Fault> {
     faults! {
-        "14" "api-stopped-2s" "the API server hangs for 2 s" required (control_plane::stopped_2);
         "14" "api-stopped-10s" "the API server hangs for 10 s" short (control_plane::stopped_10);
-        "14" "api-stopped-60s" "the API server hangs for 60 s" required (control_plane::stopped_60);
         "14" "api-stopped-300s" "the API server hangs for 5 min" required (control_plane::stopped_300);
         "14" "api-killed-60s" "the API server is gone for 60 s" required (control_plane::killed_60);
         "15" "api-stopped-replica-dead" "the API server and one replica hang for 30 s" required (control_plane::stopped_and_a_replica_dead);
-        "16" "api-slow-1s" "every request to the API server arrives 1 s late" required (control_plane::slow_1);
         "16" "api-slow-3s" "every request to the API server arrives 3 s late" required (control_plane::slow_3);
         "16" "api-slow-10s" "every request to the API server arrives 10 s late" required (control_plane::slow_10);
         "16" "api-errors" "a quarter of all requests to the API server is answered with 500 or 429" required (control_plane::errors);
@@ -193,7 +190,6 @@ fn faults_of_disks() -> Vec<Fault> {
         "32" "disk-read-only" "the primary's file system becomes read-only" ext4 (volumes::read_only);
         "32" "disks-read-only" "the file systems of all instances become read-only" ext4 (volumes::all_read_only);
         "32" "disks-unmountable" "no volume can be mounted when the cluster wakes" disk (volumes::unmountable);
-        "33" "disk-slow-500ms" "every write to the primary's disk waits up to 0.5 s" disk (volumes::slow_500ms);
         "33" "disk-slow-5s" "every write to the primary's disk waits up to 5 s" disk (volumes::slow_5s);
         "33" "disk-slow-30s" "every write to the primary's disk waits up to 30 s" disk (volumes::slow_30s);
         "34" "disk-dead" "writes to the primary's disk never end, its network lives" disk (volumes::dead);

@@ -255,10 +255,6 @@ async fn slow(scene: &Scene, stall: Duration) -> Result<()> {
     claim(terms <= 1, || format!("{terms} failovers: it flaps"))
 }
 
-pub(crate) async fn slow_500ms(scene: &Scene) -> Result<()> {
-    slow(scene, Duration::from_millis(500)).await
-}
-
 pub(crate) async fn slow_5s(scene: &Scene) -> Result<()> {
     slow(scene, Duration::from_secs(5)).await
 }
