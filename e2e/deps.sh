@@ -40,6 +40,7 @@ check_packages() {
 # Tests run against a real server, the distribution's, and open backups with the commands that users have.
 add_test_packages() {
   PACKAGES+=(shellcheck cppcheck zstd age)
+  command -v fincore >/dev/null || PACKAGES+=(util-linux-extra)
   if compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null; then return 0; fi
   PACKAGES+=(postgresql)
   # The package would create a database and start it.

@@ -6,12 +6,10 @@ LOGS=$1
 shift
 SUMMARY=() FAILED=()
 
-# list_failures LOG : prints the tests that cargo lists under "failures:", the faults and the seeds that failed,
+# list_failures LOG : prints the tests that nextest reports as failed, the faults and the seeds that failed,
 # the errors with which programs ended, and the steps that step.sh reports as failed.
 list_failures() {
-  awk '/^failures:$/ {in_list = 1; next}
-    !/^    / {in_list = 0}
-    in_list || /[0-9] Fail(:|$)/ || /^(seed [0-9]+ FAILED|Error): / || /^    .*: FAILED after / {if (!seen[$0]++) print}' "$1"
+  awk '/^ +(FAIL|TIMEOUT|SIG[A-Z]+)[^[]* \[/ || /[0-9] Fail(:|$)/ || /^(seed [0-9]+ FAILED|Error): / || /^    .*: FAILED after / {if (!seen[$0]++) print}' "$1"
 }
 
 run_part() {

@@ -97,7 +97,7 @@ test_a_signal_stops_the_parallel_steps() {
 write_parts() {
   cat >Makefile <<MAKEFILE
 long-good: ; @true
-long-tests: ; @printf 'failures:\n\nnoise\n    more noise\nfailures:\n    a::first\n    b::second\n\n'; false
+long-tests: ; @printf '   PASS [ 0.1s] noise\n   FAIL [ 0.2s] a::first\n    more noise\n TIMEOUT [ 600.0s] b::second\n'; false
 long-step: ; @"$CHECKOUT/e2e/step.sh" "an image" false
 long-faults: ; @printf '  1 rollout 0 Pass: noise\n  2 node-cut 0 Fail: a row is lost\n'; false
 long-skips: ; @echo 'skipped: no such cluster'

@@ -43,6 +43,7 @@ mod slow_node;
 mod slowness;
 mod standbys;
 mod succession;
+mod suites;
 mod upgrades;
 mod volumes;
 
@@ -51,13 +52,16 @@ use std::path::PathBuf;
 use clap::Parser;
 use pgherd_e2e::Result;
 
-use crate::run::Workload;
+use crate::{run::Workload, suites::Suite};
 
 #[derive(Parser)]
 struct Cli {
-    /// Only faults of these names or numbers; the end of a name may be left out. `pairs` alone: drawn changes and faults. `cuts` alone: drawn power cuts.
+    /// Only faults of these names or numbers, in this order. Any other word chooses the names that begin with it. `pairs` alone: drawn changes and faults. `cuts` alone: drawn power cuts.
     only: Vec<String>,
-    /// Only the selection that continuous integration runs.
+    /// Only the faults of this suite.
+    #[arg(long)]
+    suite: Option<Suite>,
+    /// Only a short selection.
     #[arg(long)]
     short: bool,
     /// What runs beside the ledger during a fault of the list.
@@ -98,14 +102,13 @@ async fn main() -> Result<()> {
         }
         return pairs::run_all(seeds).await;
     }
-    let all = registry::all();
+    let mut all = registry::all();
+    all.retain(|fault| cli.suite.is_none_or(|suite| suite.has(fault)));
     if cli.list {
         print!("{}", report::render_list(&all));
         return Ok(());
     }
-    let chosen: Vec<_> = all.iter().filter(|fault| fault.is_chosen(&cli.only, cli.short)).collect();
-    if chosen.is_empty() {
-        return Err(format!("there is no fault {:?}; --list names all", cli.only).into());
-    }
+    all.retain(|fault| !cli.short || fault.is_short());
+    let chosen = registry::choose(&all, &cli.only)?;
     run::run_all(&chosen, cli.runs, cli.workload).await
 }

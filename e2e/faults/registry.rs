@@ -30,12 +30,8 @@ pub(crate) struct Fault {
 }
 
 impl Fault {
-    pub(crate) fn is_chosen(&self, only: &[String], short: bool) -> bool {
-        if short && !matches!(self.plan, Plan::Inject { short: true, .. }) {
-            return false;
-        }
-        let named = |wanted: &String| self.number == wanted || self.name.starts_with(wanted.as_str());
-        only.is_empty() || only.iter().any(named)
+    pub(crate) fn is_short(&self) -> bool {
+        matches!(self.plan, Plan::Inject { short: true, .. })
     }
 
     /// The longest time without a write that the list allows, in milliseconds; a longer one is noted, not judged, since a busy
@@ -111,6 +107,22 @@ pub(crate) fn all() -> Vec<Fault> {
         .into_iter()
         .flatten()
         .collect()
+}
+
+/// The faults that these words name, or all if there are no words.
+pub(crate) fn choose<'a>(all: &'a [Fault], words: &[String]) -> Result<Vec<&'a Fault>> {
+    let mut chosen = Vec::new();
+    for word in words {
+        let mut found: Vec<_> = all.iter().filter(|fault| fault.number == word || fault.name == word).collect();
+        if found.is_empty() {
+            found.extend(all.iter().filter(|fault| fault.name.starts_with(word)));
+        }
+        if found.is_empty() {
+            return Err(format!("there is no fault {word}; --list names all").into());
+        }
+        chosen.append(&mut found);
+    }
+    Ok(if words.is_empty() { all.iter().collect() } else { chosen })
 }
 
 /// Numbers 1 to 13: what happens to the primary, and between it and others.

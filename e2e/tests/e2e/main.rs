@@ -12,6 +12,12 @@ mod manifests;
 mod secrecy;
 mod together;
 
+use std::{
+    env,
+    fs::{self, File},
+    path::Path,
+};
+
 use kube::Client;
 use pgherd_e2e::{
     Result, cluster, namespace, nodes,
@@ -21,7 +27,7 @@ use pgherd_e2e::{
 use tokio::sync::{OnceCell, RwLock};
 
 static OPERATOR: OnceCell<()> = OnceCell::const_new();
-/// Shared by the tests that run together. It is fair: who wants it alone gets it before those who come later.
+/// Shared by the tests that run together. It serves `cargo test`. nextest gives each test a process, and goes by the module `alone`.
 static CLUSTER: RwLock<()> = RwLock::const_new(());
 
 /// Runs a test in a namespace of its own, with the store's credentials in it, the operator installed, all nodes plugged
@@ -65,11 +71,18 @@ async fn prepare(name: &str, test: impl AsyncFnOnce(&Client, &str) -> Result<()>
     outcome
 }
 
-/// `PGHERD_E2E_INSTALLED=1` says that the operator is there already, as this checkout builds it.
+/// Installs the operator once in a run of nextest. `PGHERD_E2E_INSTALLED=1` says that it is there already, as this checkout builds it.
 async fn install_operator() -> Result<()> {
-    nodes::heal_all().await;
-    if std::env::var("PGHERD_E2E_INSTALLED").is_ok_and(|value| value == "1") {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("operator-installed");
+    let turn = File::options().create(true).append(true).open(&path)?;
+    turn.lock()?;
+    let run = env::var("NEXTEST_RUN_ID").ok();
+    if run == Some(fs::read_to_string(&path)?) {
         return Ok(());
     }
-    cluster::install_operator().await
+    nodes::heal_all().await;
+    if !env::var("PGHERD_E2E_INSTALLED").is_ok_and(|value| value == "1") {
+        cluster::install_operator().await?;
+    }
+    Ok(fs::write(path, run.unwrap_or_default())?)
 }

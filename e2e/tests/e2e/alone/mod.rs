@@ -1,10 +1,11 @@
-//! Tests that have the cluster to themselves: they cut nodes off, watch how long nobody can write, or count what the whole API
+//! Tests that have the cluster to themselves: they cut nodes off, watch how long nobody can write, fill the memory, or count what the whole API
 //! server or store is asked for.
 
 mod create;
 mod failover_required;
 mod lost_commits;
 mod rollout;
+mod runaway;
 mod small_clusters;
 mod standby;
 mod store_outage;

@@ -75,7 +75,7 @@ async fn the_other_examples_with_a_store_can_be_backed_up() -> Result<()> {
     .await
 }
 
-pub(super) fn read(name: &str) -> Result<Vec<Value>> {
+pub(crate) fn read(name: &str) -> Result<Vec<Value>> {
     parse_documents(&fs::read_to_string(root().join(format!("examples/{name}.yaml")))?)
 }
 

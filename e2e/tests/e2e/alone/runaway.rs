@@ -12,8 +12,7 @@ use pgherd_e2e::{
 use serde_json::json;
 
 use self::workloads::{Outcome, Place, Workload};
-use super::examples::read;
-use crate::{alone_in_namespace, checks::claim};
+use crate::{alone_in_namespace, checks::claim, together::examples::read};
 
 /// A session that holds 10 MB, and does nothing wrong.
 const BYSTANDER: &str = "PGAPPNAME=bystander psql app -c 'CALL hold(10, 3600)' >/dev/null 2>&1 &";

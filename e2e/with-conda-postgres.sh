@@ -1,0 +1,8 @@
+#!/usr/bin/env bash
+# with-conda-postgres.sh MAJOR COMMAND... : runs tests outside Kubernetes with that version of PostgreSQL from conda-forge.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/conda-lib.sh"
+
+# The agent looks on PATH, and the tests of backups read the variable.
+use_server postgresql "$1"
+PGHERD_PG_BIN=$(pg_config --bindir) exec "${@:2}"
