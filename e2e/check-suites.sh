@@ -10,13 +10,12 @@ trap 'rm -rf "$TMP"' EXIT
 
 # list PROFILE IGNORED [ARGUMENT...] : prints the program and the name of each test.
 list() {
-  cargo nextest list --cargo-metadata "$TMP/cargo" --binaries-metadata "$TMP/programs" --message-format oneline \
+  NEXTEST_LOG=warn cargo nextest list --cargo-metadata "$TMP/cargo" --binaries-metadata "$TMP/programs" --message-format oneline \
     --profile "$1" --run-ignored "${@:2}" | sort
 }
 
-# Make calls itself even in a dry run, and the replacement of `beside` and CLUSTER keeps those lines from doing anything.
 list_suites_that_run() {
-  make --dry-run ci long-all beside=true CLUSTER=true PGHERD_RELEASED=any | grep -oP 'e2e/suite\.sh \K[a-z0-9-]+' | sort -u
+  make --dry-run ci long-all PGHERD_RELEASED=any | grep -oP 'e2e/suite\.sh \K[a-z0-9-]+' | sort -u
 }
 
 need_nextest
