@@ -32,6 +32,8 @@ use crate::{
 
 /// One wait for the end of the recovery. After it the step is repeated, and PostgreSQL goes on meanwhile.
 const PROMOTE_TIMEOUT: Duration = Duration::from_secs(60);
+/// For this long after a promotion, the disk and the processors are left to the clients that connect again.
+const CLIENTS_RETURN: Duration = Duration::from_secs(2);
 
 /// Promotes the running standby in the register's term. After an error a second try goes on where this one stopped.
 pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError> {
@@ -147,7 +149,12 @@ async fn sample_promoted(agent: &Agent, session: &dyn LocalSession) -> Option<Sa
 /// Writes the new timeline into pg_control, which pg_rewind of the former primary reads. Nobody waits for it.
 fn start_checkpoint(agent: &Agent) {
     let postgres = Arc::clone(&agent.server.postgres);
+    let generation = postgres.generation();
     drop(tokio::spawn(async move {
+        sleep(CLIENTS_RETURN).await;
+        if postgres.generation() != generation {
+            return;
+        }
         let done = async { postgres.connect(Duration::MAX).await?.checkpoint().await };
         if let Err(error) = done.await {
             tracing::warn!(error = %error, "the checkpoint after the promotion failed");

@@ -30,8 +30,8 @@ use crate::{
 
 /// A primary whose stop stands still counts as slow only this long after the stop should have been cut short.
 const STALL_MARGIN: Duration = Duration::from_secs(5);
-/// How long who is connected is still served once the operator has begun to change what Services lead to (docs/developers/decisions.md, no. 6). A node's
-/// kube-proxy changes its rules once a second by default (`minSyncPeriod`): the successor takes over as that second ends.
+/// Clients are served for at least this long after the last change of a Service (docs/developers/decisions.md, no. 6). A node's kube-proxy
+/// changes its rules once a second by default (`minSyncPeriod`), so the successor takes over as that second ends.
 const ROUTES_CHANGE: Duration = Duration::from_millis(700);
 /// The same wait in a deleted pod. The deletion changes several Services, for which kube-proxy updates its rules twice. The wait and the
 /// stop together stay within the two seconds that the kubelet grants even to a pod that is deleted by force.
@@ -110,7 +110,9 @@ pub async fn hand_over(agent: &Agent, term: Term, why: &str) -> Result<(), StepE
 async fn stop_and_give_up(agent: &Agent, term: Term, why: &str) -> Result<(), StepError> {
     prepare_handover(agent, term).await?;
     agent.board.set_phase(Phase::HandingOver, why);
-    sleep(ROUTES_CHANGE).await;
+    if !is_spared(agent) {
+        sleep(ROUTES_CHANGE).await;
+    }
     if let Err(error) = pause_poolers(agent, term).await {
         agent.board.set_phase(Phase::Primary, "");
         return Err(error);
@@ -132,10 +134,18 @@ async fn prepare_handover(agent: &Agent, term: Term) -> Result<(), StepError> {
         };
         let _ended = register.wait_for(is_over).await.map(drop);
     };
+    let prepare = async {
+        // What clients write during the first checkpoint is left to the following ones, and not to the stop.
+        let checkpoint = async { agent.server.postgres.connect(Duration::MAX).await?.checkpoint().await };
+        match tokio::join!(checkpoint, sleep(if is_spared(agent) { ROUTES_CHANGE } else { Duration::ZERO })).0 {
+            Ok(()) => prepare_stop(agent).await,
+            Err(error) => tracing::warn!(%error, "the checkpoint before the stop failed"),
+        }
+    };
     let advances = || agent.server.postgres.activity().advances(WorkKind::Checkpoint);
     tokio::select! {
         biased;
-        () = prepare_stop(agent) => return Ok(()),
+        () = prepare => return Ok(()),
         () = withdrawn => return Err(keeps_serving("the switchover was withdrawn")),
         () = await_stall(agent.timeouts.checkpoint, advances) => {}
     }
@@ -284,7 +294,9 @@ async fn prepare_stop(agent: &Agent) {
         session.checkpoint().await?;
         session.fill_segment().await?;
         // Near the end of a segment a checkpoint makes the next one, into which the server writes its last record.
-        session.checkpoint().await
+        session.checkpoint().await?;
+        // Busy clients may have begun that one meanwhile.
+        session.fill_segment().await
     };
     if let Err(error) = prepare.await {
         tracing::warn!(error = %error, "the stop could not be prepared");
