@@ -15,5 +15,7 @@ spec:
   postgresql:
     # This is the default. With Disabled, the kernel kills PostgreSQL at the limit.
     memoryGuard: Enabled
+    # This is the default too. After a restart, the instance reads the pages that were in use before.
+    cacheWarming: Enabled
     parameters:
       work_mem: 32MB
