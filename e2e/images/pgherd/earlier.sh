@@ -38,6 +38,8 @@ cp "$BUILT/pgherd-earlier" "$OUT/pgherd"
 # A commit without this file has the local images as its chart's defaults.
 values=$TMP/source/e2e/cluster/values.yaml
 if [ -f "$values" ]; then cp "$values" "$OUT/"; else echo '{}' >"$OUT/values.yaml"; fi
+# Earlier commits found PgBouncer in the image of PostgreSQL.
+sed -i "s|^poolerImage:.*|$(grep '^poolerImage:' "$CHECKOUT/e2e/cluster/values.yaml")|" "$OUT/values.yaml"
 # Code that is less optimised than it was in its own time needs deeper stacks.
 static_image pgherd "localhost/pgherd:${OUT##*/}" 65532:65532 "$BUILT/pgherd-earlier" RUST_MIN_STACK=16777216
 mv "$OUT/pgherd.tar" "$OUT/pgherd-earlier.tar"
