@@ -29,3 +29,9 @@ impl Pgbench {
         self.toolbox.bash(&format!("{LOGIN}\ncd /work\n{script}")).await
     }
 }
+
+/// The transactions a second in the report of a run.
+pub(crate) fn parse_rate(report: &str) -> Result<f64> {
+    let rate = report.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok());
+    rate.ok_or_else(|| format!("pgbench gave no rate: {report}").into())
+}

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::{
-    pgbench::Pgbench,
+    pgbench::{Pgbench, parse_rate},
     ways::{Way, roll_out, switch_over},
 };
 
@@ -55,8 +55,7 @@ async fn measure_rates(bench: &Pgbench, way: Way) -> Result<(f64, Vec<f64>)> {
     let fill = "find /var/lib/pgherd/data/pgdata/base -ignore_readdir_race -type f -size +1M -exec cat {} + >/dev/null; psql -c CHECKPOINT";
     kubectl(NAMESPACE, &["exec", &primary, "-c", "postgres", "--", "bash", "-ec", fill]).await?;
     let report = bench.bash(&format!("{READERS} -T 5 >&2; {READERS} -T 10")).await?;
-    let before = report.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok());
-    let before: f64 = before.ok_or("pgbench gave no rate")?;
+    let before = parse_rate(&report)?;
     let mut limited = BTreeSet::new();
     limit_new_pods(&mut limited, Some(&primary)).await?;
     let keep_limiting = async {

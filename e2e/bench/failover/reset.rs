@@ -11,6 +11,8 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
+use crate::pgbench::parse_rate;
+
 pub(crate) const NAME: &str = "reset";
 const NAMESPACE: &str = "bench-reset";
 const ROUNDS: usize = 3;
@@ -60,9 +62,7 @@ async fn set_reset(cluster: &Cluster, resets: bool) -> Result<()> {
 }
 
 async fn count(pgbench: &str) -> Result<f64> {
-    let report = call(pgbench).await?;
-    let rate = report.lines().find_map(|line| line.strip_prefix("tps = ")?.split(' ').next()?.parse().ok());
-    rate.ok_or_else(|| format!("pgbench gave no rate: {report}").into())
+    parse_rate(&call(pgbench).await?)
 }
 
 /// Runs a script in the instance's pod, as a client of the pooler.
