@@ -150,16 +150,20 @@ pub struct Listing {
     pub is_full: bool,
     /// How long it took.
     pub took: Duration,
+    /// How many attempts have failed since.
+    pub failures: u32,
 }
 
 impl Listing {
     /// Whether the buffers are to be listed again. A listing writes a little WAL, so a cluster whose buffers stay the same makes none.
     /// Unless a switchover waits for it (`is_urgent`), listing takes at most a hundredth of one processor.
+    /// After failures, the pause grows from a minute to about an hour, because the cause may be an image that lacks `pg_buffercache`.
     #[must_use]
     pub fn is_outdated(&self, allocated: u64, age: Duration, is_urgent: bool) -> bool {
         // A crash resets the count.
         let new = allocated.checked_sub(self.allocated).unwrap_or(allocated);
-        let pause = (self.took * 100).max(if self.is_full { PAUSE_WHILE_FULL } else { Duration::ZERO });
+        let backoff = Duration::from_mins((1 << self.failures.min(6)) - 1);
+        let pause = (self.took * 100).max(backoff).max(if self.is_full { PAUSE_WHILE_FULL } else { Duration::ZERO });
         new >= LEAST_NEW_PAGES && (is_urgent || (new >= self.pages / 10 && age >= pause))
     }
 }
@@ -205,11 +209,20 @@ mod tests {
     fn buffers_are_listed_again_only_after_they_have_changed() {
         let (second, day) = (Duration::from_secs(1), Duration::from_secs(86_400));
         assert!(!Listing::default().is_outdated(2_000, day, true), "a small database needs no list");
-        let last = Listing { allocated: 90_000, pages: 50_000, is_full: false, took: second / 10 };
+        let last = Listing { allocated: 90_000, pages: 50_000, took: second / 10, ..Listing::default() };
         assert!(!last.is_outdated(90_100, day, true));
         assert!(!last.is_outdated(93_000, day, false) && last.is_outdated(93_000, second, true));
         assert!(!last.is_outdated(96_000, second, false) && last.is_outdated(96_000, 10 * second, false));
         assert!(!Listing { is_full: true, ..last }.is_outdated(96_000, 10 * second, false));
         assert!(last.is_outdated(6_000, day, false), "the count was reset");
+    }
+
+    #[test]
+    fn a_failed_listing_is_repeated_after_a_growing_pause() {
+        let minutes = [0, 1, 2, 6, u32::MAX].map(|failures| {
+            let last = Listing { failures, ..Listing::default() };
+            (0..100).find(|&minutes| last.is_outdated(90_000, Duration::from_mins(minutes), false))
+        });
+        assert_eq!(minutes, [0, 1, 3, 63, 63].map(Some));
     }
 }

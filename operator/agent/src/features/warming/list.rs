@@ -21,8 +21,6 @@ use crate::{
     state::{agent::Agent, warming::PageList},
 };
 
-/// A listing that has failed counts as if it had taken this long, so the next attempt comes after an hour.
-const COST_OF_FAILURE: Duration = Duration::from_secs(36);
 /// If the primary has failed, this instance may soon need the list that it has.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -74,13 +72,15 @@ async fn list_own(agent: &Agent, list: &mut PageList, is_urgent: bool) -> Result
     if !last.is_outdated(allocated, began - listed_at, is_urgent) {
         return Ok(());
     }
-    list.own = Some((began, Listing { took: COST_OF_FAILURE, ..last }));
+    // The failure is counted first, because a timeout drops this function.
+    list.own = Some((began, Listing { failures: last.failures.saturating_add(1), ..last }));
     session.execute(include_str!("prepare.sql")).await?;
     let rows = session.query(include_str!("list.sql"), &[&(MAX_EXTENTS as i64)]).await?;
     session.execute("ROLLBACK").await?;
     let bytes = [HEADER, rows.first().ok_or(WarmingError::Format)?.get(0)].concat();
     let pages = BufferedPages::parse(&bytes).ok_or(WarmingError::Format)?;
-    let listing = Listing { allocated, pages: pages.count(), is_full: pages.is_full(), took: began.elapsed() };
+    let listing =
+        Listing { allocated, pages: pages.count(), is_full: pages.is_full(), took: began.elapsed(), failures: 0 };
     *list = PageList { own: Some((began, listing)), ..PageList::new(bytes.into()) };
     Ok(())
 }
