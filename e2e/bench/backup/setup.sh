@@ -7,20 +7,21 @@
 #   WAL-RUS: from crates.io; where it can't be built, absent/wal-rus says why, and the benchmark says so too
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../../cluster/lib.sh"
+. "$HERE/image-lib.sh"
 
 SUITE=trixie
-MIRROR=${PGHERD_DEBIAN_MIRROR:-http://deb.debian.org/debian}
 # barman compresses by this library; Debian 13's own package of it crashes (0.5.3, Python 3.13).
 SNAPPY=(python-snappy==0.7.3 cramjam==2.14.0)
 WAL_RUS_VERSION=0.4.1
 # It compiles in some minutes of two cores; a machine that takes far longer goes without.
 WAL_RUS_MINUTES=30
 
-# As e2e/images/postgres/build.sh makes the image, and its peers beside it.
+# As e2e/images/postgres/build.sh makes the image, and its peers beside it. Only sid has the newest pgBackRest.
 root_file_system() {
   mmdebstrap --mode=root --variant=essential --format=directory \
-    --include=postgresql-17,postgresql-client-17,ca-certificates,tzdata,zstd,pgbackrest,barman-cli-cloud,python3-pip \
-    --aptopt='Acquire::Languages "none"' \
+    --include=postgresql-17,postgresql-client-17,ca-certificates,tzdata,zstd,pgbackrest/sid,barman-cli-cloud,python3-pip \
+    --aptopt="$ACCEPT_OLD_LISTS" --aptopt='Acquire::Languages "none"' \
+    --setup-hook='printf "Package: *\nPin: release n=sid\nPin-Priority: 100\n" >"$1/etc/apt/preferences"' \
     --dpkgopt='path-exclude=/usr/share/doc/*' \
     --dpkgopt='path-exclude=/usr/share/man/*' \
     --dpkgopt='path-exclude=/usr/share/info/*' \
@@ -36,7 +37,7 @@ root_file_system() {
     --customize-hook='rm -rf "$1"/var/cache/* "$1"/var/lib/apt/lists/*' \
     --customize-hook='echo "127.0.0.1 localhost" >"$1/etc/hosts"' \
     --customize-hook='mkdir -p "$1/work" "$1/opt/bin" "$1/opt/peers"' \
-    "$SUITE" "$1" "$MIRROR"
+    "$SUITE" "$1" "deb $MIRROR $SUITE main" "deb $MIRROR sid main"
 }
 
 # With the certificates that this machine trusts.
