@@ -3,7 +3,7 @@
 use pgherd_crds::{
     Reason, names,
     reasons::{Help, LastResort, Urgency},
-    v1alpha1::conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, HISTORY_COMPLETE, STORE_USABLE},
+    v1alpha1::conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, HISTORY_COMPLETE, REPLICAS_READY, STORE_USABLE},
 };
 use serde_json::Value;
 
@@ -139,7 +139,7 @@ fn fill_in(action: &str, cluster: &Value, reason: Reason, message: &str) -> Stri
     let account = cluster.given("spec.serviceAccount.name").unwrap_or("NAME");
     // A guess will do for a command that only reads.
     let awaited = find_awaited_pod(cluster, message).filter(|_| BLOCKED.contains(&reason));
-    let suspect = awaited.or(pod).or_else(|| find_unready_pod(cluster)).unwrap_or("POD");
+    let suspect = awaited.or(pod).or_else(|| guess_troubled_pod(cluster, reason)).unwrap_or("POD");
     let node = pod.and_then(|pod| cluster.member(pod).given("node")).unwrap_or("NODE");
     let report = cluster.condition(HISTORY_COMPLETE, "False").map_or("", |report| report.text("message"));
     let found_at = report.rsplit_once('=').map_or("TIME", |(_, time)| time);
@@ -203,9 +203,17 @@ fn advise_on_store(cluster: &Value, cause: Reason) -> String {
     }
 }
 
-fn find_unready_pod(cluster: &Value) -> Option<&str> {
-    let mut members = cluster.items("status.members").iter();
-    members.find(|member| !matches!(member.text("phase"), "Primary" | "Replica"))?.given("pod")
+fn guess_troubled_pod(cluster: &Value, reason: Reason) -> Option<&str> {
+    let members = || cluster.items("status.members").iter();
+    if let Some(unready) = members().find(|member| !matches!(member.text("phase"), "Primary" | "Replica")) {
+        return unready.given("pod");
+    }
+    if !matches!(reason, Reason::CommitsWait | Reason::TooFewVoters) {
+        return None;
+    }
+    // A replica that does not stream keeps its phase, and the status may report waiting commits before it blames a replica.
+    let blamed = cluster.condition(REPLICAS_READY, "False").and_then(|it| find_named_pod(cluster, it.text("message")));
+    blamed.or_else(|| members().find(|member| member.text("phase") == "Replica")?.given("pod"))
 }
 
 /// The pod in the message that a failover misses. That pod may not exist at present, so it need not be among the members.
@@ -292,5 +300,18 @@ mod tests {
     #[test]
     fn the_advice_for_a_dead_node_names_it() {
         assert!(advise(&build_cluster(&json!({})), "NodeDown", "shop-0: its node").contains("kubectl taint node kn1 "));
+    }
+
+    #[test]
+    fn the_advice_for_waiting_commits_names_a_replica_even_if_all_seem_to_run() {
+        let members = [("shop-0", "Primary"), ("shop-1", "Replica"), ("shop-2", "Replica")];
+        let members = members.map(|(pod, phase)| json!({"pod": pod, "phase": phase}));
+        let blame = json!({"type": REPLICAS_READY, "status": "False", "message": "shop-2 does not stream"});
+        for (conditions, command) in [(json!([]), "logs shop-1 "), (json!([blame]), "logs shop-2 ")] {
+            let cluster =
+                json!({"metadata": {"name": "shop"}, "status": {"members": members, "conditions": conditions}});
+            let advice = advise(&cluster, "CommitsWait", "commits wait");
+            assert!(advice.contains(command), "{advice}");
+        }
     }
 }
