@@ -124,7 +124,9 @@ fn explain_waiting_commits(input: &StatusInput<'_>, register: &Register) -> Opti
     let has_not_begun = set.voters.is_empty() && !input.was_true(PRIMARY_AVAILABLE);
     let is_known = input.published(PRIMARY_AVAILABLE).is_some_and(|known| known.reason == Reason::CommitsWait);
     (waited_ms >= TOLERATED_WAIT_MS || has_not_begun || is_known).then(|| {
-if input.cluster.synchronous_mode == SynchronousMode::Preferred { return "commits wait until pgherd has stopped counting the replicas that do not stream".to_owned(); }
+        if input.cluster.synchronous_mode == SynchronousMode::Preferred {
+            return "commits wait until pgherd has stopped counting the replicas that do not stream".to_owned();
+        }
         format!(
             "commits wait until {} replica(s) stream, as spec.synchronous asks. The condition ReplicasReady says what keeps them; to \
              commit without them, set spec.synchronous.mode to Preferred",
