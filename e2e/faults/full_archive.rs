@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use pgherd_crds::names::keys;
 use pgherd_e2e::{
     Result,
     advice::Advice,
@@ -12,7 +11,6 @@ use pgherd_e2e::{
     store_faults::{ErrorCode, Rule, StoreFault},
     wait::{Polled, until},
 };
-use serde_json::json;
 
 use crate::{
     mode::NAMESPACE,
@@ -136,9 +134,7 @@ pub(crate) async fn stale_is_forced(scene: &Scene) -> Result<()> {
     let outage = fill_in_turn(scene).await?;
     give_stale_a_head_start(scene, &outage).await?;
     let term = outage.term.ok_or("there is no term")?;
-    let request = format!("{}@{term}", outage.stale);
-    scene.cluster.patch(json!({"metadata": {"annotations": {keys::FORCE_PROMOTE: request}}})).await?;
-    scene.wait_term_after(term).await?;
+    scene.force_failover(&outage.stale, term).await?;
     leave_room(scene, &outage.newest, BALLAST_MIB - SOME_ROOM_MIB).await?;
     scene.note(wait_message(scene, &outage.newest, "saved nowhere else").await?);
     let (reason, message) = scene.cluster.wait_condition("HistoryComplete", "False").await?;

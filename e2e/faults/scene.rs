@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use pgherd_crds::{PostgresClusterStatus, v1alpha1::postgres_cluster::LastFailover};
+use pgherd_crds::{PostgresClusterStatus, names::keys, v1alpha1::postgres_cluster::LastFailover};
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT, describe},
@@ -18,6 +18,7 @@ use pgherd_e2e::{
     wait::{Polled, until},
     writer::WriterPod,
 };
+use serde_json::json;
 
 /// The store of a scene.
 pub(crate) struct Backed {
@@ -162,6 +163,14 @@ impl Scene {
             failover.route_ms
         ));
         Ok(failover)
+    }
+
+    /// Forces a failover that is blocked after this term, as a user does, and waits for it.
+    pub(crate) async fn force_failover(&self, pod: &str, term: u64) -> Result<LastFailover> {
+        self.cluster
+            .patch(json!({"metadata": {"annotations": {keys::FORCE_PROMOTE: format!("{pod}@{term}")}}}))
+            .await?;
+        self.wait_term_after(term).await
     }
 
     /// Waits until the primary was given up for another, or its container or PostgreSQL alone was restarted and clients

@@ -193,8 +193,8 @@ async fn timeline(scene: &Scene, pod: &str) -> Result<String> {
     psql(scene.namespace(), pod, "postgres", "SELECT substr(pg_walfile_name(pg_current_wal_lsn()), 1, 8)").await
 }
 
-/// Mode `Off`: the replicas don't hear each other. One is promoted and written to, hangs, and the other one is promoted from where
-/// the first one was: both promotions take the same number, and pg_rewind alone would see no difference between them.
+/// Mode `Off`: the replicas don't hear each other. One is promoted and written to, and hangs. The other one has missed that term, so a user
+/// forces its promotion. Both promotions take the same number, and pg_rewind alone would see no difference between them.
 pub(crate) async fn one_timeline_twice(scene: &Scene) -> Result<()> {
     let (one, other) = two_replicas(scene)?;
     let cut = scene.container(&one)?;
@@ -209,7 +209,9 @@ pub(crate) async fn one_timeline_twice(scene: &Scene) -> Result<()> {
         let winner = scene.container(&first.to)?;
         winner.set_frozen(true)?;
         frozen.push(winner);
-        let second = scene.wait_term_after(first.term).await?;
+        let (reason, _) = scene.cluster.wait_condition("FailoverBlocked", "True").await?;
+        claim(reason == "OldData", || format!("the failover is blocked for {reason}"))?;
+        let second = scene.force_failover(if first.to == one { &other } else { &one }, first.term).await?;
         scene.writer.wait_progress(50).await?;
         let taken = (taken, timeline(scene, &second.to).await?);
         scene.note(format!("{} took timeline {}, {} took {}", first.to, taken.0, second.to, taken.1));
