@@ -71,6 +71,11 @@ impl Fault {
         matches!(self.number, "64" | "66" | "69")
     }
 
+    /// While a prepared transaction is open, no new replica gets a copy of the consumer's slot, and a rollout waits five minutes for one.
+    pub(crate) fn rebuilds_all_replicas(&self) -> bool {
+        self.name == "woken-without-node"
+    }
+
     /// The fault removes the cluster, so that there is nothing to check after it.
     pub(crate) fn leaves_nothing(&self) -> bool {
         self.name == "cluster-deleted"

@@ -103,7 +103,7 @@ async fn run_once(
     result: &mut FaultResult,
 ) {
     result.runs += 1;
-    let outcome = match begin(client, mode, workload).await {
+    let outcome = match begin(client, fault, mode, workload).await {
         Ok((scene, rough, feed)) => {
             let injected = inject(&scene).await;
             heal_everything().await;
@@ -145,6 +145,7 @@ async fn run_once(
 /// A cluster of the mode that is Ready, with clients.
 async fn begin(
     client: &Client,
+    fault: &Fault,
     mode: Mode,
     workload: Workload,
 ) -> Result<(Scene, Option<RoughWorkload>, Option<Feed>)> {
@@ -195,7 +196,7 @@ async fn begin(
     let is_rough = workload == Workload::Rough
         && !matches!(mode, Mode::Logical | Mode::SmallDisks | Mode::SmallDisksAlone | Mode::SingleDisk);
     // pg_upgrade refuses data with a prepared transaction.
-    let has_prepared = mode != Mode::Former;
+    let has_prepared = mode != Mode::Former && !fault.rebuilds_all_replicas();
     let rough = if is_rough {
         Some(RoughWorkload::start(NAMESPACE, &primary, &scene.replicas(), has_prepared).await?)
     } else {
