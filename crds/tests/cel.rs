@@ -2,12 +2,23 @@
 //! real one about the same fixtures, and about those named `schema-*`, which are a matter of structure.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test that can't go on fails")]
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::Path,
+    sync::LazyLock,
+};
 
-use kube_cel::Validator;
+use kube_cel::{CompiledSchema, compile_schema, validate_compiled};
 use pgherd_crds::manifest::{build_published, visit_schemas};
 use serde::Deserialize;
 use serde_json::Value;
+
+/// The rules of each kind. Compiling them takes much longer than checking an object.
+static RULES: LazyLock<BTreeMap<String, CompiledSchema>> = LazyLock::new(|| {
+    let kinds = pgherd_crds::all().into_iter().map(|definition| definition.spec.names.kind);
+    kinds.map(|kind| (kind.clone(), compile_schema(&schema_of(&kind)))).collect()
+});
 
 /// A fixture: one object, or its old and its new form.
 struct Fixture {
@@ -49,8 +60,8 @@ fn broken_rules(fixture: &Fixture) -> Vec<(String, String)> {
         [old, new] => (new, Some(old)),
         other => panic!("{}: {} documents", fixture.name, other.len()),
     };
-    let schema = schema_of(new["kind"].as_str().unwrap());
-    let errors = Validator::new().validate(&schema, new, old).err().into_iter().flatten();
+    let rules = &RULES[new["kind"].as_str().unwrap()];
+    let errors = validate_compiled(rules, new, old).err().into_iter().flatten();
     errors.map(|error| (error.rule, error.message)).collect()
 }
 
