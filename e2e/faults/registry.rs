@@ -185,7 +185,7 @@ fn faults_of_decisions() -> Vec<Fault> {
         "24" "candidate-killed" "the winner is killed as soon as the register names it" required (succession::candidate_killed);
         "24" "candidate-killed-at-promotion" "the winner is killed as soon as it has written down that it leads" required (succession::candidate_killed_at_promotion);
         "24" "candidate-killed-at-history" "the winner is killed as soon as its new timeline has a history" required (succession::candidate_killed_at_history);
-        "25" "one-timeline-twice-off" "two promotions that don't know of each other take the same timeline" off (succession::one_timeline_twice);
+        "25" "one-timeline-twice-off" "two promotions that don't know of each other must not take the same timeline" off (succession::one_timeline_twice);
         "26" "replica-promoted-by-hand" "a replica is promoted by hand and written to" required (succession::promoted_by_hand);
         "27" "old-primary-ahead" "the old primary returns with WAL that nobody acknowledged" required (succession::old_primary_ahead);
         "28" "ahead-replica-returns" "a replica that is ahead of the promoted one returns" off (succession::ahead_replica_returns);

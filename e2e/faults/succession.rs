@@ -194,7 +194,7 @@ async fn timeline(scene: &Scene, pod: &str) -> Result<String> {
 }
 
 /// Mode `Off`: the replicas don't hear each other. One is promoted and written to, and hangs. The other one has missed that term, so a user
-/// forces its promotion. Both promotions take the same number, and pg_rewind alone would see no difference between them.
+/// forces its promotion. PostgreSQL alone would give both timelines the same number, but the register knows the first one.
 pub(crate) async fn one_timeline_twice(scene: &Scene) -> Result<()> {
     let (one, other) = two_replicas(scene)?;
     let cut = scene.container(&one)?;
@@ -215,7 +215,9 @@ pub(crate) async fn one_timeline_twice(scene: &Scene) -> Result<()> {
         scene.writer.wait_progress(50).await?;
         let taken = (taken, timeline(scene, &second.to).await?);
         scene.note(format!("{} took timeline {}, {} took {}", first.to, taken.0, second.to, taken.1));
-        claim(first.to != second.to && taken.0 == taken.1, || "the promotions did not take one number".to_string())
+        claim(first.to != second.to && taken.0 < taken.1, || {
+            "the second replica did not begin a higher timeline".to_string()
+        })
     }
     .await;
     partition::heal(&cut).await;
