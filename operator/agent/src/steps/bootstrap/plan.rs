@@ -2,8 +2,9 @@
 
 use jiff::Timestamp;
 use pgherd_backup::{
+    catalog::resolve,
     recovery_plan::{ProofError, ProvenRecovery, RecoveryQuestion, plan_recovery, prove_recovery},
-    restore::measure_unfinished,
+    restore::{BackupHold, measure_unfinished},
     store::ObjectStore,
 };
 use pgherd_core::backup::{
@@ -24,6 +25,24 @@ use crate::{
 };
 
 impl Recovery<'_> {
+    /// Keeps the backup that the request names, because the plan can take minutes and no other backup could replace this one.
+    /// If something is wrong with that backup, the plan explains it.
+    pub(super) async fn hold_named_backup(&self, store: &ObjectStore) -> Result<Option<BackupHold>, StepError> {
+        if self.from.backup_id.is_empty() {
+            return Ok(None);
+        }
+        let why = match resolve(store, self.from).await {
+            Ok((location, _)) => match BackupHold::take(store, &location).await {
+                Ok(hold) => return Ok(Some(hold)),
+                Err(error) => describe_chain(&error),
+            },
+            Err(error) if find_fault(&error).is_some() => return Err(refuse(error.into())),
+            Err(error) => describe_chain(&error),
+        };
+        tracing::warn!(error = why, "failed to lock the backup before its recovery is planned");
+        Ok(None)
+    }
+
     /// The plan of an interrupted attempt goes first, although a newer backup may have come since.
     pub(super) async fn plan(&self, store: &ObjectStore) -> Result<ProvenRecovery, StepError> {
         let plan = match Box::pin(self.plan_again(store)).await? {

@@ -99,6 +99,7 @@ impl Recovery<'_> {
         let (agent, pgdata) = (self.agent, &self.agent.layout.pgdata);
         agent.board.set_phase(Phase::Restoring, "looking for the backup and the target");
         let store = connect_source(self.from).await?;
+        let named = self.unless_cancelled(Box::pin(self.hold_named_backup(&store))).await?;
         let plan = self.unless_cancelled(Box::pin(self.plan(&store))).await?;
         let (location, record) = (&plan.location, &plan.backup);
         agent.board.set_phase(Phase::Restoring, format!("restoring backup {}", record.id));
@@ -108,6 +109,7 @@ impl Recovery<'_> {
         let hold = self.unless_cancelled(async { Ok(BackupHold::take(&store, location).await) }).await?;
         let failed = |why| StepError::Bootstrap { what: "failed to restore the backup", why };
         let hold = hold.map_err(|error| failed(describe_chain(&error)))?;
+        drop(named);
         let (intent, damaged) = (self.describe_intent(&plan), &agent.archive.damaged_backups);
         let sequel = take_up(&agent.layout, &intent)?;
         let copy_bytes = match sequel {
