@@ -28,7 +28,7 @@ pub(crate) async fn run_all(seeds: Range<u64>) -> Result<()> {
     run::prepare().await?;
     disk::provide_classes().await?;
     let runs = stream::iter(seeds).map(async |seed| run_seed(&client, seed).await.err().map(|_| seed));
-    let failed: Vec<u64> = runs.buffer_unordered(TOGETHER).filter_map(async |failed| failed).collect().await;
+    let failed: Vec<u64> = runs.buffer_unordered(TOGETHER).filter_map(std::future::ready).collect().await;
     claim(failed.is_empty(), || format!("the seeds {failed:?} failed; to repeat one: make faults T=cuts FIRST=seed"))
 }
 
