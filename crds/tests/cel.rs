@@ -10,8 +10,11 @@ use std::{
 };
 
 use kube_cel::{CompiledSchema, compile_schema, validate_compiled};
-use pgherd_crds::manifest::{build_published, visit_schemas};
-use serde::Deserialize;
+use pgherd_crds::{
+    Backup, BackupSchedule, PostgresCluster, PostgresRole,
+    manifest::{build_published, visit_schemas},
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 /// The rules of each kind. Compiling them takes much longer than checking an object.
@@ -106,4 +109,36 @@ fn every_rule_is_broken_by_a_fixture() {
     let unbroken: Vec<_> = rules.difference(&broken).collect();
     assert!(rules.len() > 20, "the derive macro emitted {} rules only", rules.len());
     assert!(unbroken.is_empty(), "no fixture breaks {unbroken:#?}");
+}
+
+/// The spec as the operator reads it, written again: what it does not know is missing then.
+fn read_again<K: Serialize + DeserializeOwned>(object: &Value) -> Value {
+    let read: K = serde_json::from_value(object.clone()).unwrap();
+    serde_json::to_value(read).unwrap()["spec"].take()
+}
+
+/// Every field of an example exists, and no rule refuses it. References to other objects are not checked.
+#[test]
+fn manifests_of_the_documentation_are_accepted_whole() {
+    let mut checked = 0;
+    let paths = fs::read_dir("../examples").unwrap().map(|entry| entry.unwrap().path());
+    for path in paths.filter(|path| path.extension().is_some_and(|extension| extension == "yaml")) {
+        let text = fs::read_to_string(&path).unwrap();
+        for document in yaml_serde::Deserializer::from_str(&text) {
+            let object = Value::deserialize(document).unwrap();
+            let kind = object["kind"].as_str().unwrap();
+            let spec = match kind {
+                "PostgresCluster" => read_again::<PostgresCluster>(&object),
+                "PostgresRole" => read_again::<PostgresRole>(&object),
+                "BackupSchedule" => read_again::<BackupSchedule>(&object),
+                "Backup" => read_again::<Backup>(&object),
+                _ => continue,
+            };
+            assert_eq!(spec, object["spec"], "{}", path.display());
+            let refused = validate_compiled(&RULES[kind], &object, None).err();
+            assert!(refused.is_none(), "{}: {refused:?}", path.display());
+            checked += 1;
+        }
+    }
+    assert!(checked > 6, "only {checked} objects");
 }

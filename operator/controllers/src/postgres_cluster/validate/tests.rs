@@ -66,7 +66,7 @@ fn everything_that_a_user_can_say_is_taken_over() {
     assert_eq!(target, RecoveryTarget::Time("2026-11-22T02:00:00Z".into()));
 }
 
-/// People begin with these. `crds/tests/manifests.rs` asks the schema about them.
+/// People begin with these. `crds/tests/cel.rs` asks the schema about them.
 #[test]
 fn manifests_of_the_documentation_are_valid() {
     let values: Value =
