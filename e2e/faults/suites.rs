@@ -18,8 +18,8 @@ pub(crate) enum Suite {
     SlowNode,
 }
 
-const MAIN: [&str; 3] = ["pods-deleted-in-turn-off", "power-cut-off", "power-cut-single"];
-const MORE: [&str; 3] = ["agent-stopped", "primary-isolated", "rollout"];
+const MAIN: [&str; 2] = ["pods-deleted-in-turn-off", "power-cut-single"];
+const MORE: [&str; 4] = ["agent-stopped", "power-cut-off", "primary-isolated", "rollout"];
 
 impl Suite {
     pub(crate) fn has(self, fault: &Fault) -> bool {
