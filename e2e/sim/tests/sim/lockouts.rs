@@ -61,6 +61,6 @@ fn a_new_replica_that_admits_no_session_becomes_the_voter_that_commits_wait_for(
 fn a_rollout_does_not_wait_for_the_end_of_the_transaction() {
     let report = play(1, 3, &[(Fault::LongTransaction, 0, 150), (Fault::Change(Change::Parameter), 5, 1)]);
     let [locked_out, handed_over, ended] =
-        ["64 subtransactions", "HandOver", "HEAL LongTransaction"].map(|words| find_line(&report, words));
+        ["64 subtransactions", "SwitchoverStarted", "HEAL LongTransaction"].map(|words| find_line(&report, words));
     assert!(locked_out.is_some() && locked_out < handed_over && handed_over < ended, "{report}");
 }
