@@ -61,7 +61,7 @@ pub(crate) fn play(seed: u64, instances: u32, faults: &[(Fault, u64, u64)]) -> R
     let mode = if instances == 1 { Mode::Off } else { Mode::Required };
     let report =
         run(Scenario { mode, instances, ..Scenario::new(seed, Mutant::None, faults.iter().map(planned).collect()) });
-    println!("{report}");
+    report.print();
     if !report.violations.is_empty() {
         assert_none(std::slice::from_ref(&report));
     }

@@ -75,10 +75,7 @@ fn run_all(scenarios: Vec<Scenario>) -> Vec<Report> {
                     let index = usize::try_from(next.fetch_add(1, Ordering::SeqCst)).unwrap();
                     let Some(scenario) = scenarios.get(index) else { return };
                     let report = run(scenario.clone());
-                    println!("{report}");
-                    if std::env::var_os("PGHERD_SIM_TRACE").is_some() {
-                        report.trace.iter().for_each(|line| println!("{line}"));
-                    }
+                    report.print();
                     if !report.violations.is_empty() {
                         failed.lock().unwrap().push(report);
                     }

@@ -174,6 +174,16 @@ pub(crate) struct Report {
     pub(crate) simulated: Duration,
 }
 
+impl Report {
+    /// Prints the summary, and with `make sim TRACE=1` also the trace.
+    pub(crate) fn print(&self) {
+        println!("{self}");
+        if std::env::var_os("PGHERD_SIM_TRACE").is_some() {
+            self.trace.iter().for_each(|line| println!("{line}"));
+        }
+    }
+}
+
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Scenario { seed, mode, acks, instances, faults, .. } = &self.scenario;
