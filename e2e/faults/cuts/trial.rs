@@ -48,7 +48,6 @@ impl Trial {
         let operation = self.draw.operation;
         let expected = if operation == Operation::Initdb { None } else { Some(self.prepare().await?) };
         let ((), cut) = tokio::try_join!(self.begin(), self.cut_at_moment())?;
-        cut.restore_power().await?;
         self.wait_end().await?;
         let expected = match expected {
             Some(expected) => expected,
@@ -184,6 +183,8 @@ impl Trial {
         // The time that the draw is defined by.
         tokio::time::sleep(self.draw.delay).await;
         cut.strike().await?;
+        // This must not wait for `begin`, whose last command may hang in the stopped container.
+        cut.restore_power().await?;
         Ok(cut)
     }
 
