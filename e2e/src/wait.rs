@@ -9,6 +9,8 @@ use crate::Result;
 
 /// How often a condition is looked at.
 const POLL: Duration = Duration::from_millis(250);
+/// A single check may take this much longer than the whole wait. A command in a stopped container would never end.
+const OVERTIME: Duration = Duration::from_secs(60);
 
 /// What a look at a condition found.
 pub enum Polled<T> {
@@ -30,10 +32,11 @@ where
 {
     let begun = Instant::now();
     loop {
-        let seen = match look().await {
-            Ok(Polled::Done(value)) => return Ok(value),
-            Ok(Polled::NotYet(seen)) => seen,
-            Err(error) => error.to_string(),
+        let seen = match tokio::time::timeout(limit + OVERTIME, look()).await {
+            Ok(Ok(Polled::Done(value))) => return Ok(value),
+            Ok(Ok(Polled::NotYet(seen))) => seen,
+            Ok(Err(error)) => error.to_string(),
+            Err(_) => "the check itself hung".to_owned(),
         };
         if begun.elapsed() > limit {
             return Err(format!("waited {} s for {what}; last seen: {seen}", limit.as_secs()).into());
