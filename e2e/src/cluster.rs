@@ -148,6 +148,19 @@ impl Cluster {
         .await
     }
 
+    /// Waits until a condition has a reason.
+    ///
+    /// # Errors
+    /// It was not so in time.
+    pub async fn wait_reason(&self, type_: &str, reason: &str) -> Result<()> {
+        until(reason, TIMEOUT, async || {
+            let found = self.status().await?.condition(type_).cloned();
+            let is_there = found.as_ref().is_some_and(|found| found.reason == reason);
+            Ok(if is_there { Polled::Done(()) } else { Polled::NotYet(format!("{found:?}")) })
+        })
+        .await
+    }
+
     /// Waits for a term after this one, with a primary, and returns how it came about.
     ///
     /// # Errors

@@ -85,6 +85,7 @@ async fn wal_stays_readable_while_the_restart_for_its_encryption_waits_for_a_win
         .await?;
         psql(namespace, "c-0", "app", "DROP TABLE orders").await?;
         edit.expect("look c --dropped", 0, "public.orders was dropped").await?;
+        cluster.wait_reason("Archiving", "EncryptionNeedsRestart").await?;
         edit.expect("explain c", 3, "EncryptionNeedsRestart").await?;
         apply(namespace, &manifests::backup("local", "c").replace("spec: {", "spec: {method: Local, ")).await?;
         pgherd_e2e::cluster::wait_backup(client, namespace, "local", |_| {}).await?;

@@ -67,15 +67,6 @@ impl Scene<'_> {
         .await
     }
 
-    async fn wait_reason(&self, type_: &str, reason: &str) -> Result<()> {
-        until(reason, TIMEOUT, async || {
-            let found = self.cluster.status().await?.condition(type_).cloned();
-            let is_there = found.as_ref().is_some_and(|found| found.reason == reason);
-            Ok(if is_there { Polled::Done(()) } else { Polled::NotYet(format!("{found:?}")) })
-        })
-        .await
-    }
-
     async fn wait_readers(&self, count: usize) -> Result<()> {
         until("the endpoints of shop-ro", TIMEOUT, async || {
             let pods = self.cluster.endpoints("ro").await?;
@@ -94,7 +85,7 @@ impl Scene<'_> {
         self.sql(self.primary, "ALTER TABLE orders ADD x int; CREATE TABLE t AS SELECT generate_series(1, 30000)")
             .await?;
         self.wait_readers(0).await?;
-        self.wait_reason("ReplicasReady", "ReplayStalled").await?;
+        self.cluster.wait_reason("ReplicasReady", "ReplayStalled").await?;
         let members = self.cluster.status().await?.members;
         let pid = members.iter().find_map(|member| member.blocking_pid).ok_or("no blocking process is named")?;
         self.plugin.expect("status shop", 3, "lag ").await?;
@@ -126,10 +117,10 @@ impl Scene<'_> {
         let end_sessions = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'pgherd_pooler'";
         self.sql(self.primary, "ALTER DATABASE postgres CONNECTION LIMIT 0").await?;
         self.sql(self.primary, end_sessions).await?;
-        self.wait_reason("PoolerAvailable", "PoolerLoginFails").await?;
+        self.cluster.wait_reason("PoolerAvailable", "PoolerLoginFails").await?;
         self.plugin.expect("explain shop", 3, "too many connections for database").await?;
         self.sql(self.primary, "ALTER DATABASE postgres CONNECTION LIMIT -1").await?;
-        self.wait_reason("PoolerAvailable", "Serving").await
+        self.cluster.wait_reason("PoolerAvailable", "Serving").await
     }
 
     /// Returns when the new pod of the replica serves.
@@ -150,7 +141,7 @@ impl Scene<'_> {
         self.shell(self.replica, &damage).await?;
         self.restart_the_replica().await?;
         claim(self.sql(self.replica, "SELECT count(*) FROM orders").await.is_err(), || "the page is intact".into())?;
-        self.wait_reason("DataIntact", "ReplicaDamaged").await?;
+        self.cluster.wait_reason("DataIntact", "ReplicaDamaged").await?;
         self.plugin.expect("status shop", 3, "CHECKSUM FAILURE").await?;
         self.plugin.expect("explain shop", 3, &format!("kubectl pgherd rebuild shop {}", self.replica)).await?;
         self.plugin.expect("move shop --yes", 5, "failed their checksum").await?;
@@ -164,7 +155,7 @@ impl Scene<'_> {
         apply(self.namespace, &manifests::cluster("shop", 2, &format!("{SPEC}{}", manifests::backup_to_store())))
             .await?;
         apply(self.namespace, &manifests::schedule("nightly", "shop", "0 3 * * *")).await?;
-        self.wait_reason("Archiving", "ArchivingPending").await?;
+        self.cluster.wait_reason("Archiving", "ArchivingPending").await?;
         self.plugin.expect("explain shop", 0, "~ ArchivingPending").await?;
         let seen = std::sync::Mutex::new(BTreeSet::new());
         until("the instances to have restarted", TIMEOUT, async || {
@@ -185,7 +176,7 @@ impl Scene<'_> {
 
         let mistake = json!({"spec": {"timeZone": "CEST"}}).to_string();
         kubectl(self.namespace, &["patch", "pgbs", "nightly", "--type=merge", "-p", &mistake]).await?;
-        self.wait_reason("SchedulesHealthy", "InvalidSchedule").await?;
+        self.cluster.wait_reason("SchedulesHealthy", "InvalidSchedule").await?;
         self.plugin.expect("explain shop", 3, "kubectl edit pgbs nightly").await
     }
 }
