@@ -91,7 +91,13 @@ async fn volumes_with_unarchived_wal_go_only_when_the_user_gives_that_wal_up() -
         })
         .await?;
         kubectl(namespace, &["annotate", "pgc/c", "pgherd.dev/switchover=any"]).await?;
-        wait_for_words(&cluster, &format!("keep the volumes of {former}")).await?;
+        // The list can name the new primary too.
+        until(&format!("the advice to keep the volumes of {former}"), Duration::from_secs(180), async || {
+            let (_, message) = cluster.wait_condition("Archiving", "False").await?;
+            let is_named = message.split_once("keep the volumes of").is_some_and(|(_, pods)| pods.contains(&former));
+            Ok(if is_named { Polled::Done(()) } else { Polled::NotYet(message) })
+        })
+        .await?;
         cluster.wait_ready(2).await?;
 
         let request = format!("pgherd.dev/rebuild={former}:delete-volumes");
