@@ -89,6 +89,8 @@ async fn make_full_ones(client: &Client, namespace: &str) -> Result<()> {
 /// Three backups with changes in between; returns their ids.
 async fn make_chain(client: &Client, namespace: &str) -> Result<Vec<String>> {
     psql(namespace, "c-0", "app", &fill(400_000)).await?;
+    // Otherwise autovacuum could change every page between two backups.
+    psql(namespace, "c-0", "app", "VACUUM (FREEZE) goods").await?;
     psql(
         namespace,
         "c-0",
