@@ -63,9 +63,7 @@ pub(super) trait Backend: Debug + Send + Sync {
     async fn list_dirs(&self, prefix: &str) -> Result<Vec<String>, StoreError>;
 
     /// The same, but it may name empty folders too if that saves requests.
-    async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
-        self.list_dirs(prefix).await
-    }
+    async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError>;
 
     /// `None` only if the bucket exists and the object does not.
     async fn head(&self, key: &str) -> Result<Option<Head>, StoreError>;

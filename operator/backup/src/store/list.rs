@@ -74,7 +74,7 @@ impl ObjectStore {
         Ok(names)
     }
 
-    /// [`Self::list_dirs`] for a caller that looks into each folder anyway. On S3 this saves a request for each folder, and may name empty ones.
+    /// [`Self::list_dirs`] for a caller that looks into each folder anyway. This saves a request for each folder, and may name empty ones.
     pub(crate) async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
         let mut names = self.retry(|| self.backend.list_dirs_even_empty(prefix)).await?;
         names.sort();

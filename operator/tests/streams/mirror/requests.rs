@@ -21,11 +21,13 @@ struct Requests {
 }
 
 impl Requests {
+    /// Reads the requests of S3, Google and Azure.
     fn of(proxy: &Proxy) -> Self {
-        let listings = proxy.requests_with("list-type=2");
+        let listings = ["list-type=2", "comp=list"].map(|text| proxy.requests_with(text)).concat();
         let is_whole_wal = |line: &&String| {
-            let is_of_wal = line.split([' ', '&']).any(|field| field.ends_with("/wal/"));
-            is_of_wal && !["delimiter=", "start-after=", "continuation-token="].iter().any(|it| line.contains(it))
+            let is_of_wal = line.replace("%2F", "/").split([' ', '&']).any(|field| field.ends_with("/wal/"));
+            let limits = ["delimiter=", "start-after=", "continuation-token=", "startFrom=", "marker="];
+            is_of_wal && !limits.iter().any(|it| line.contains(it))
         };
         let others = proxy.requests_with("").len() - listings.len();
         Self { whole_wal: listings.iter().filter(is_whole_wal).count(), listings: listings.len(), others }

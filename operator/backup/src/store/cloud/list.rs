@@ -57,7 +57,8 @@ impl CloudStore {
         Ok((objects.filter(is_wanted).collect(), page.page_token))
     }
 
-    pub(super) async fn list_used_folders(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+    /// This includes the folders that hold only empty objects.
+    pub(super) async fn list_all_folders(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
         let (mut folders, mut token) = (Vec::new(), None);
         loop {
             let options = PaginatedListOptions { delimiter: Some("/".into()), ..ask_for(PAGE, token) };
@@ -66,9 +67,13 @@ impl CloudStore {
             folders.extend(names.map(str::to_owned));
             token = page.page_token;
             if token.is_none() {
-                break;
+                return Ok(folders);
             }
         }
+    }
+
+    pub(super) async fn list_used_folders(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+        let folders = self.list_all_folders(prefix).await?;
         let keep_if_used = |name: String| async move {
             self.holds_object(&format!("{prefix}{name}/")).await.map(|is_used| is_used.then_some(name))
         };

@@ -228,6 +228,10 @@ impl Backend for CloudStore {
         self.list_used_folders(prefix).await
     }
 
+    async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+        self.list_all_folders(prefix).await
+    }
+
     async fn head(&self, key: &str) -> Result<Option<Head>, StoreError> {
         let found = self.head_any(key).await?.filter(is_object);
         Ok(found.map(|found| Head { size: found.meta.size, notes: read_notes(&found.attributes) }))
