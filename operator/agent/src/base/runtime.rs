@@ -1,6 +1,11 @@
 //! The log and the threads that each of the agent's programs begins with.
 
+use std::time::Duration;
+
 use tokio::runtime::Runtime;
+
+/// Idle threads take the agent's frequent file operations in turns. With tokio's ten seconds, none would ever end after a burst.
+const IDLE_THREAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// JSON on stdout, from `info` on where RUST_LOG says nothing else.
 pub(crate) fn start_log() {
@@ -12,5 +17,10 @@ pub(crate) fn start_log() {
 
 pub(crate) fn build_runtime() -> std::io::Result<Runtime> {
     // Without the optimiser, futures need deeper stacks. Only the part in use takes memory.
-    tokio::runtime::Builder::new_multi_thread().worker_threads(2).thread_stack_size(8 << 20).enable_all().build()
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .thread_stack_size(8 << 20)
+        .thread_keep_alive(IDLE_THREAD_TIMEOUT)
+        .enable_all()
+        .build()
 }
