@@ -1,6 +1,6 @@
 //! What happens during a soak. It is recorded as it happens, because Kubernetes and retention delete the evidence.
 
-use std::{collections::BTreeSet, convert::Infallible, ops::Range, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, ops::Range, time::Duration};
 
 use jiff::Timestamp;
 use kube::{Api, api::ListParams};
@@ -28,8 +28,8 @@ pub(crate) struct History {
     /// When the schedule was created.
     pub(crate) begun: Timestamp,
     pub(crate) jobs: Vec<JobRun>,
-    /// The ids of the backups that were completed. An id begins with the backup's time.
-    pub(crate) backups: BTreeSet<String>,
+    /// The names of the completed Backups, by their ids. An id begins with the backup's time.
+    pub(crate) backups: BTreeMap<String, String>,
     pub(crate) dumps: Vec<Dump>,
     /// The Jobs whose pods were evicted.
     pub(crate) evicted: Vec<String>,
@@ -42,6 +42,13 @@ pub(crate) struct History {
 impl History {
     pub(crate) fn new(begun: Timestamp) -> Self {
         Self { begun, ..Self::default() }
+    }
+
+    /// A dump that is known already stays as it is. An id ends with the dump's time.
+    pub(crate) fn add_dump(&mut self, dump: Dump) {
+        if let Err(place) = self.dumps.binary_search_by(|known| known.id.cmp(&dump.id)) {
+            self.dumps.insert(place, dump);
+        }
     }
 
     /// Returns whether that is news. A Job that is created again under its name counts again.
@@ -82,14 +89,12 @@ impl Scene {
                 self.note(&format!("  the {:?} Job {} {end}", run.kind, run.name));
             }
         }
-        let statuses = backups.into_iter().filter_map(|backup| backup.status);
-        let completed = statuses.filter(|status| status.phase == Some(BackupPhase::Completed));
-        history.backups.extend(completed.filter_map(|status| status.id));
+        let statuses = backups.into_iter().filter_map(|backup| backup.status.zip(backup.metadata.name));
+        let completed = statuses.filter(|(status, _)| status.phase == Some(BackupPhase::Completed));
+        history.backups.extend(completed.filter_map(|(status, name)| Some((status.id?, name))));
         // After a failure, `backup` is that of the failed run, but the id is known by then.
-        if let Some((id, backup)) = schedule.status.and_then(|status| status.dump).and_then(|it| it.id.zip(it.backup))
-            && history.dumps.iter().all(|known| known.id != id)
-        {
-            history.dumps.push(Dump { id, backup });
+        if let Some((id, backup)) = schedule.status.and_then(|status| status.dump).and_then(|it| it.id.zip(it.backup)) {
+            history.add_dump(Dump { id, backup });
         }
         Ok(())
     }

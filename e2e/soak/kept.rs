@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use pgherd_backup::dumps::DumpRecord;
 use pgherd_e2e::{Result, store};
 
 use crate::{
-    history::History,
+    history::{Dump, History},
     scene::{KEEP_LAST, PREFIXES, Scene},
 };
 
@@ -13,6 +14,14 @@ pub(crate) async fn observe(scene: &Scene) -> Result<Vec<String>> {
     let [first, mirror] = PREFIXES.map(|prefix| format!("{prefix}/"));
     let (first, mirror) = (store::keys(&first).await?, store::keys(&mirror).await?);
     scene.record().await?;
+    // An evicted Job can still finish its dump, which the status then never names.
+    for key in first.iter().filter(|key| key.ends_with("/dump.json")) {
+        let text = store::mc(&["cat", &format!("local/{}/{key}", store::BUCKET)]).await?;
+        let DumpRecord { id, backup_id, .. } = serde_json::from_str(&text)?;
+        let mut history = scene.history.borrow_mut();
+        let backup = history.backups.get(&backup_id).ok_or_else(|| format!("{key} names an unknown backup"))?.clone();
+        history.add_dump(Dump { id, backup });
+    }
     Ok(judge(&scene.history.borrow(), &first, &mirror))
 }
 
@@ -20,7 +29,7 @@ pub(crate) async fn observe(scene: &Scene) -> Result<Vec<String>> {
 fn judge(history: &History, first: &[String], mirror: &[String]) -> Vec<String> {
     let mut problems = Vec::new();
     let (backups, dumps) = (list_complete(first, "backup.json"), list_complete(first, "dump.json"));
-    let newest: BTreeSet<&str> = history.backups.iter().rev().take(KEEP_LAST).map(String::as_str).collect();
+    let newest: BTreeSet<&str> = history.backups.keys().rev().take(KEEP_LAST).map(String::as_str).collect();
     problems.extend(newest.difference(&backups).map(|id| format!("the backup {id} is gone")));
     // A backup that is being read stays until a later run.
     let is_locked = |id: &str| first.iter().any(|key| key.contains(&format!("/locks/{id}.")));
@@ -56,13 +65,12 @@ fn list_complete<'a>(keys: &'a [String], record: &str) -> BTreeSet<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::Dump;
 
     /// The dump `a` is of the backup 1, `b` is of 2, and both `c` and `d` are of 3.
     fn list_problems(backups: &str, dumps: &str, mirrored: &str, more: &[&str]) -> Vec<String> {
         let made = [("a", "1"), ("b", "2"), ("c", "3"), ("d", "3")];
         let history = History {
-            backups: ["1", "2", "3"].map(str::to_owned).into(),
+            backups: ["1", "2", "3"].map(|id| (id.to_owned(), id.to_owned())).into(),
             dumps: made.map(|(id, backup)| Dump { id: id.to_owned(), backup: backup.to_owned() }).into(),
             ..History::default()
         };
