@@ -132,6 +132,29 @@ async fn an_instance_whose_dev_shm_is_full_gets_a_new_pod() -> Result<()> {
     .await
 }
 
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_cluster_that_is_created_again_at_once_does_not_take_up_the_deleted_database() -> Result<()> {
+    in_namespace("e2e-created-at-once", async |client, namespace| {
+        let (manifest, cluster) = (manifests::cluster("c", 1, ""), Cluster::new(client, namespace, "c"));
+        apply(namespace, &manifest).await?;
+        let former = cluster.wait_ready(1).await?.system_id;
+        // A finalizer stands for a slow garbage collector.
+        let hold_lease = async |finalizers: &[&str]| {
+            let patch = json!({"metadata": {"finalizers": finalizers}}).to_string();
+            kubectl(namespace, &["patch", "lease/c", "--type=merge", "-p", &patch]).await
+        };
+        hold_lease(&["example.org/hold"]).await?;
+        kubectl(namespace, &["delete", "pvc/data-c-0", "pgc/c", "--wait=false"]).await?;
+        apply(namespace, &manifest).await?;
+        let waited = cluster.wait_reason("Ready", "VolumesGoing").await;
+        hold_lease(&[]).await?;
+        waited?;
+        claim(cluster.wait_ready(1).await?.system_id != former, || "it has the former system identifier".to_owned())
+    })
+    .await
+}
+
 /// Waits until the status has these words anywhere.
 async fn wait_for_words(cluster: &Cluster, words: &str) -> Result<()> {
     until(words, Duration::from_secs(180), async || {

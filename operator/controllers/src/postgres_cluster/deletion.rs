@@ -1,6 +1,7 @@
 //! `spec.deletionPolicy`: what goes with a PostgresCluster has an owner reference to it, so that Kubernetes deletes it, and what stays has none. Here
 //! is the rule, and the volume claims; the Secrets are kept by [`crate::roles`]. Nothing is deleted here.
 
+mod former;
 mod register;
 mod tracking;
 
@@ -13,7 +14,7 @@ use kube::{Resource, ResourceExt, runtime::events::EventType};
 use pgherd_crds::{PostgresCluster, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
 use serde_json::{Value, json};
 
-pub(super) use self::register::take_over_register;
+pub(super) use self::{former::await_discarded_cluster, register::take_over_register};
 use super::{observe::claim_ordinal, problem::ApplyProblem};
 use crate::{
     clock::Now,
@@ -101,7 +102,7 @@ pub(super) async fn keep_claims(
     let claims = context.stores.claims.of_cluster(&namespace, &name);
     let changes: Vec<(String, Value)> = claims
         .iter()
-        .filter(|claim| claim_ordinal(&name, claim).is_some() && find_former(claim, &owner.uid).is_none())
+        .filter(|claim| claim_ordinal(&name, claim).is_some() && find_former(&claim.metadata, &owner.uid).is_none())
         .filter_map(|claim| Some((claim.name_any(), plan_owner(&claim.metadata, goes.then_some(&owner))?)))
         .collect();
     if changes.is_empty() {
@@ -133,9 +134,9 @@ pub(super) async fn keep_claims(
     ClusterDeletionPolicy::Delete
 }
 
-/// The former PostgresCluster of the name that this claim goes with: Kubernetes is about to delete it.
-fn find_former<'a>(claim: &'a PersistentVolumeClaim, uid: &str) -> Option<&'a OwnerReference> {
-    let owners = claim.metadata.owner_references.iter().flatten();
+/// The former PostgresCluster of the name that this object goes with: Kubernetes is about to delete it.
+fn find_former<'a>(meta: &'a ObjectMeta, uid: &str) -> Option<&'a OwnerReference> {
+    let owners = meta.owner_references.iter().flatten();
     owners.into_iter().find(|owner| is_pgherds(owner) && owner.uid != uid)
 }
 
@@ -146,7 +147,7 @@ pub(super) fn await_former<'a>(
     uid: &str,
 ) -> Option<ApplyProblem> {
     let mut claims = claims.into_iter().filter(|claim| claim_ordinal(name, claim).is_some());
-    let going = claims.find(|claim| find_former(claim, uid).is_some())?.name_any();
+    let going = claims.find(|claim| find_former(&claim.metadata, uid).is_some())?.name_any();
     let message = format!(
         "the PersistentVolumeClaim {going} goes with the former PostgresCluster {name}, which had deletionPolicy: Delete; the new one begins without it"
     );

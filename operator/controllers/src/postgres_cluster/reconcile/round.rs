@@ -23,7 +23,7 @@ use crate::{
             changes::{PlannedAction, claims::blocks_evictions},
             decide,
         },
-        deletion::take_over_register,
+        deletion::{await_discarded_cluster, take_over_register},
         effective::{Limits, fit_to_cluster},
         execute::{ExecuteError, Executed, execute},
         guard::Guard,
@@ -32,7 +32,8 @@ use crate::{
         observe::{Observed, network::observe_neighbours, observe},
         problem::ApplyProblem,
         status::{
-            StatusInput, StatusWriter, build_outage_status, build_stalled_status, build_status, sample::build_sample,
+            StatusInput, StatusWriter, build_outage_status, build_stalled_status, build_status, build_waiting_status,
+            sample::build_sample,
         },
         validate::ValidatedCluster,
     },
@@ -76,6 +77,10 @@ impl Round<'_> {
             let mut observed = observe(self.context, self.cluster, self.identity, watched.take())
                 .await
                 .map_err(ReconcileError::Observe)?;
+            if let Some(message) = await_discarded_cluster(self.context, self.cluster, &observed) {
+                let status = build_waiting_status(self.object, Reason::VolumesGoing, &message, self.now);
+                return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, idle: None });
+            }
             take_over_register(self.context, self.cluster, &mut observed, &mut memory.deletion)
                 .await
                 .map_err(|error| ReconcileError::Execute(error.into()))?;
