@@ -118,7 +118,7 @@ fn from_third_part() -> impl Fn(&str) -> bool {
     move |head| parts.fetch_add(usize::from(is_part(head)), Ordering::SeqCst) + usize::from(is_part(head)) >= 3
 }
 
-fn is_listing(head: &str) -> bool {
+pub(crate) fn is_listing(head: &str) -> bool {
     head.contains("list-type") || head.contains("comp=list")
 }
 

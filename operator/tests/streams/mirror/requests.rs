@@ -6,6 +6,7 @@ use pgherd_controllers::job_api::mirror::MirrorSummary;
 
 use super::{Stage, run};
 use crate::{
+    faults::is_listing,
     proxy::{Fault, Proxy},
     server::Brand,
     wait_until,
@@ -23,14 +24,14 @@ struct Requests {
 impl Requests {
     /// Reads the requests of S3, Google and Azure.
     fn of(proxy: &Proxy) -> Self {
-        let listings = ["list-type=2", "comp=list"].map(|text| proxy.requests_with(text)).concat();
+        let (listings, others): (Vec<_>, Vec<_>) =
+            proxy.requests_with("").into_iter().partition(|line| is_listing(line));
         let is_whole_wal = |line: &&String| {
             let is_of_wal = line.replace("%2F", "/").split([' ', '&']).any(|field| field.ends_with("/wal/"));
             let limits = ["delimiter=", "start-after=", "continuation-token=", "startFrom=", "marker="];
             is_of_wal && !limits.iter().any(|it| line.contains(it))
         };
-        let others = proxy.requests_with("").len() - listings.len();
-        Self { whole_wal: listings.iter().filter(is_whole_wal).count(), listings: listings.len(), others }
+        Self { whole_wal: listings.iter().filter(is_whole_wal).count(), listings: listings.len(), others: others.len() }
     }
 }
 
