@@ -94,7 +94,7 @@ pub async fn stop_pods(uids: &[&str]) -> Result<()> {
     until("the pods to stand still", TIMEOUT, async || {
         let pids = fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
         let ours = pids.filter_map(look).filter(|found| uids.contains(&found.uid.as_str()));
-        // The container runtime waits for its helper that starts a command, and could never kill the pod.
+        // If `runc init` were stopped, the container runtime would wait for it, and could never kill the pod.
         let ours = ours.filter(|found| !found.title.ends_with("runc init"));
         send("STOP", &ours.map(|found| found.pid).collect::<Vec<_>>()).await.map(Polled::Done)
     })
