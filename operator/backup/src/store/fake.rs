@@ -98,6 +98,7 @@ struct State {
     last_writes: Option<BTreeMap<String, Instant>>,
     /// The next write of this key succeeds, and is answered with an error.
     loses_answer_for: Option<String>,
+    before_next_answer: Option<Box<dyn FnOnce() + Send>>,
 }
 
 impl FakeStore {
@@ -245,6 +246,10 @@ impl FakeStore {
         self.lock().loses_answer_for = Some(key.to_owned());
     }
 
+    pub(crate) fn before_next_answer(&self, action: impl FnOnce() + Send + 'static) {
+        self.lock().before_next_answer = Some(Box::new(action));
+    }
+
     pub(crate) fn begin_at_abort(&self) {
         self.lock().begins_at_abort = true;
     }
@@ -282,6 +287,9 @@ impl State {
     /// The status and body of the answer.
     fn answer(&mut self, request: &Request) -> (u16, Vec<u8>) {
         self.requests += 1;
+        if let Some(action) = self.before_next_answer.take() {
+            action();
+        }
         if self.comes_too_soon(request) {
             return (429, b"<Error><Code>TooManyRequests</Code></Error>".to_vec());
         }

@@ -57,8 +57,19 @@ type Holdings = BTreeMap<(TimelineId, u64), Held>;
 /// # Errors
 /// [`WalError`] if the store or the volume fails.
 pub async fn find_rival(uploader: &Uploader, own: &VolumeWal) -> Result<Option<Rival>, WalError> {
-    let (Uploader { store, location, .. }, listed) = (uploader, own.clone());
-    let held = spawn_blocking(move || observe_holdings(&listed)).await??;
+    loop {
+        let listed = own.clone();
+        let held = spawn_blocking(move || observe_holdings(&listed)).await??;
+        match compare_holdings(uploader, own, &held).await {
+            // A checkpoint has removed this segment after the listing, so the next listing won't have it.
+            Err(WalError::File { path, .. }) if !path.exists() => {}
+            compared => return compared,
+        }
+    }
+}
+
+async fn compare_holdings(uploader: &Uploader, own: &VolumeWal, held: &Holdings) -> Result<Option<Rival>, WalError> {
+    let Uploader { store, location, .. } = uploader;
     let oldest = held.keys().next().map_or(own.history.timeline, |(timeline, _)| *timeline).max(own.first);
     let left = own.history.ancestors.iter().rev().map(|entry| (entry.timeline, Some(entry.switch_lsn)));
     let timelines: Vec<_> = own.is_writer.then_some((own.history.timeline, None)).into_iter().chain(left).collect();
@@ -67,7 +78,7 @@ pub async fn find_rival(uploader: &Uploader, own: &VolumeWal) -> Result<Option<R
         let last = last.and_then(|name| parse_segment(&name, own.segment_bytes)).map(|(_, number)| number);
         let from = match (find_namesake(uploader, own, timeline).await?, last) {
             (Some(fork), _) => Some(fork),
-            (None, Some(last)) => find_difference(uploader, own, &held, (timeline, last), switch).await?,
+            (None, Some(last)) => find_difference(uploader, own, held, (timeline, last), switch).await?,
             (None, None) => continue,
         };
         let Some(from) = from else { return Ok(None) };
@@ -220,6 +231,16 @@ mod tests {
 
     /// The archive has the segments 6 and 7 of timeline 1, and a timeline 3 that has left it in segment 8. Returns the rival's timeline.
     async fn find(history: TimelineHistory, held: Range<u64>, differs_from: u64) -> Option<u32> {
+        find_while(history, held, differs_from, |_| ()).await
+    }
+
+    /// `change` gets the folder of the WAL, after its listing and before the first answer of the store.
+    async fn find_while(
+        history: TimelineHistory,
+        held: Range<u64>,
+        differs_from: u64,
+        change: fn(&Path),
+    ) -> Option<u32> {
         let (fake, old, volume) = (FakeStore::start(), tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let location = ClusterLocation { system_id: "77".to_owned(), ..fake.location() };
         let uploader = Uploader::alone(&fake.connect().await, &location);
@@ -230,7 +251,18 @@ mod tests {
         write(volume.path(), held, differs_from);
         let (pg_wal, kept) = (volume.path().to_owned(), volume.path().join("kept"));
         let own = VolumeWal { history, first: FIRST, is_writer: true, pg_wal, kept, segment_bytes: SEGMENT };
+        let folder = own.pg_wal.clone();
+        fake.before_next_answer(move || change(&folder));
         find_rival(&uploader, &own).await.unwrap().map(|rival| rival.branch.timeline.0)
+    }
+
+    #[tokio::test]
+    async fn a_segment_that_a_checkpoint_removes_during_the_comparison_is_no_failure() {
+        let checkpoint = |folder: &Path| {
+            write(folder, 8..9, u64::MAX);
+            fs::remove_file(folder.join(segment_name(FIRST, Lsn(7 * SEGMENT), SEGMENT))).unwrap();
+        };
+        assert_eq!(find_while(TimelineHistory::root(FIRST), 7..8, u64::MAX, checkpoint).await, None);
     }
 
     #[tokio::test]
