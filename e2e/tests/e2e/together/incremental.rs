@@ -2,7 +2,7 @@
 //! and came; it verifies, makes a replica, and what it is made of stays.
 
 use kube::{Api, Client};
-use pgherd_core::backup::chain::FIRST_MAJOR;
+use pgherd_core::backup::chain::{FIRST_MAJOR, warn_of_increment};
 use pgherd_crds::{Backup, BackupStatus, v1alpha1::backup::BackupKind};
 use pgherd_e2e::{
     Result,
@@ -35,12 +35,17 @@ pub(super) const SUMMARIES: &str = "  postgresql: {parameters: {summarize_wal: \
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_chain_of_incremental_backups_comes_back_whole_and_stays_whole() -> Result<()> {
     in_namespace("e2e-incremental", async |client, namespace| {
-        if major().parse::<u32>()? < FIRST_MAJOR {
-            return make_full_ones(client, namespace).await;
-        }
-        apply(namespace, &manifests::cluster("c", 1, &format!("{SUMMARIES}{}", manifests::backup_to_store()))).await?;
+        let has_summaries = major().parse::<u32>()? >= FIRST_MAJOR;
+        let summaries = if has_summaries { SUMMARIES } else { "" };
+        apply(namespace, &manifests::cluster("c", 1, &format!("{summaries}{}", manifests::backup_to_store()))).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(1).await?;
+        if !has_summaries {
+            return make_full_ones(client, namespace, "has no incremental backups").await;
+        }
+        if warn_of_increment(psql(namespace, "c-0", "app", "SHOW server_version_num").await?.parse()?).is_some() {
+            return make_full_ones(client, namespace, "can bring deleted rows back").await;
+        }
         let ids = make_chain(client, namespace).await?;
         let expected = psql(namespace, "c-0", "app", DIGEST).await?;
         let shrunk = psql(namespace, "c-0", "app", SHRUNK_DIGEST).await?;
@@ -75,15 +80,13 @@ async fn a_chain_of_incremental_backups_comes_back_whole_and_stays_whole() -> Re
     .await
 }
 
-/// A version from before makes full backups, and says why.
-async fn make_full_ones(client: &Client, namespace: &str) -> Result<()> {
-    apply(namespace, &manifests::cluster("c", 1, &manifests::backup_to_store())).await?;
-    Cluster::new(client, namespace, "c").wait_ready(1).await?;
+/// A version without sound incremental backups makes full ones, and says why.
+async fn make_full_ones(client: &Client, namespace: &str, reason: &str) -> Result<()> {
     take_incremental(client, namespace, "b1").await?;
     let second = take_incremental(client, namespace, "b2").await?;
     let why = second.full_reason.clone().unwrap_or_default();
     println!("PostgreSQL {}: {why}", major());
-    claim(second.kind == Some(BackupKind::Full) && why.contains("has no incremental backups"), || format!("{second:?}"))
+    claim(second.kind == Some(BackupKind::Full) && why.contains(reason), || format!("{second:?}"))
 }
 
 /// Three backups with changes in between; returns their ids.
