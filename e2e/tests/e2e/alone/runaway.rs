@@ -41,8 +41,8 @@ async fn on_request_the_guard_holds_with_cgroup_v2() -> Result<()> {
         let cluster = start(Cluster::new(client, namespace, "guarded"), 1, RELIABLE_FROM_MIB, "Enabled").await?;
         shell(&cluster, "guarded-0", "grep -qx 1 /sys/fs/cgroup/memory.oom.group").await?;
         // The other statements that fit handle millions of rows, which takes too long under emulation.
-        let fitting =
-            workloads::list_fitting(RELIABLE_FROM_MIB).into_iter().filter(|it| it.name.starts_with("one large"));
+        let is_short = |it: &Workload| ["one large", "twelve"].iter().any(|start| it.name.starts_with(start));
+        let fitting = workloads::list_fitting(RELIABLE_FROM_MIB).into_iter().filter(is_short);
         let all = fitting.chain(workloads::list_excessive(RELIABLE_FROM_MIB));
         let mut wrong = Vec::new();
         for workload in all.filter(|workload| workload.place == Place::Primary) {

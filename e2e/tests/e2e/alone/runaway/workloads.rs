@@ -1,9 +1,12 @@
 //! The workloads by which the memory guard is judged. Each is a script for bash in an instance's container.
 
-/// `hold` takes so many megabytes, and keeps them for so many seconds. `fill_caches` leaves 6 MB in an idle session.
+/// `hold` takes so many megabytes, and keeps them for so many seconds. `spin` only keeps the processor busy.
+/// `fill_caches` leaves 6 MB in an idle session.
 pub(super) const SETUP: &str = "CREATE EXTENSION dblink;
     CREATE PROCEDURE hold(megabytes int, seconds int) LANGUAGE plpgsql AS $$ DECLARE kept text[]; BEGIN
       FOR i IN 1..megabytes LOOP kept[i] := repeat('x', 1000000); END LOOP; COMMIT; PERFORM pg_sleep(seconds); END $$;
+    CREATE PROCEDURE spin(seconds int) LANGUAGE plpgsql AS $$ BEGIN
+      WHILE clock_timestamp() < now() + seconds * interval '1s' LOOP PERFORM repeat('x', 1000000); END LOOP; END $$;
     CREATE PROCEDURE fill_caches() LANGUAGE plpgsql AS $$ BEGIN
       FOR i IN 1..60 LOOP PERFORM set_config('cache.part' || i, repeat('x', 100000), false); END LOOP; END $$";
 
@@ -56,12 +59,15 @@ pub(super) fn list_fitting(limit_mib: u32) -> Vec<Workload> {
         SELECT count(*) FROM pg_logical_slot_get_changes('feed', NULL, NULL);",
         limit_mib * 1_000
     ));
+    // This shows whether the processor alone can bear the crowd of `list_excessive`.
+    let crowd = "seq 12 | xargs -P 12 -I N psql app -qc 'CALL spin(15)'".to_owned();
     let rows = [
         ("a count of distinct numbers", Place::Primary, count.clone()),
         ("that count on a replica", Place::Replica, count),
         ("an index build", Place::Primary, index),
         ("one large JSON value", Place::Primary, json),
         ("one large text in another encoding", Place::Primary, converted),
+        ("twelve busy queries at once", Place::Primary, crowd),
         ("logical decoding", Place::Primary, decoding),
     ];
     rows.map(|(name, place, script)| Workload { name, place, script, guarded: Outcome::Completes }).into()
