@@ -49,7 +49,9 @@ unpack_images() {
   local image ctr=("$BIN/ctr" -a "/run/$NODE/containerd.sock" -n k8s.io)
   ensure "containerd-$NODE" - nsenter --net=/run/netns/$CONTROL "$BIN/containerd" -c "$ROOT$FOLDER/containerd.toml" --root "$ROOT$FOLDER/containerd"
   until_ok 60 "containerd ($STATE/log/containerd-$NODE.log)" "${ctr[@]}" version
-  for image in "$IMAGES"/{pause,postgres-17}.tar "$TARGET/images/pgherd.tar"; do "${ctr[@]}" images import "$image" >/dev/null; done
+  for image in "$IMAGES"/{pause,postgres-17}.tar "$TARGET/images/${PGHERD_E2E_PROFILE:-.}/pgherd.tar"; do
+    "${ctr[@]}" images import "$image" >/dev/null
+  done
   stop "containerd-$NODE"
 }
 
