@@ -233,7 +233,7 @@ impl Server {
         };
         let acknowledged = to_point(self.quorum().find_acknowledged(term, sample));
         let (flushed, next_xid) = (Some(flushed), sample.next_xid);
-        let next = Mark { term, flushed, acknowledged, streamed, overdue, committed, next_xid, is_final: false };
+        let next = Mark { term, flushed, acknowledged, streamed, overdue, committed, next_xid, ..Mark::default() };
         *lock(&self.mark) = Some(last.map_or(next, |last| last.followed_by(next)));
     }
 

@@ -7,6 +7,7 @@ pub mod build_replica;
 pub mod catch_up;
 pub mod content;
 pub mod data_dir;
+mod destroyed_wal;
 mod download;
 pub mod failing;
 pub mod follow;

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::{
     data_dir::{self, read_local},
-    follow,
+    destroyed_wal, follow,
     replace::move_aside,
     replay_end::await_replay_end,
     upstream::{locate, meet},
@@ -103,6 +103,9 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
         return rebuild(agent, "its WAL is missing or damaged".to_owned()).await;
     };
     let led = local.was_primary && local.term < register.term;
+    if led && let Some(why) = Box::pin(destroyed_wal::check(agent, register, &local, &own, &theirs)).await? {
+        return rebuild(agent, why).await;
+    }
     let plan = decide_plan(agent, session.as_ref(), &theirs, &own, led, pod).await?;
     tracing::debug!(plan = ?plan, timeline = %own.history.timeline, end = %own.lsn, "rejoin");
     let (fork, why) = match plan {

@@ -8,8 +8,12 @@ use pgherd_agent::{
 use pgherd_backup::wal::is_archived;
 use pgherd_core::{
     agent_api::{DivergentTail, InstanceStatus},
-    cluster::{register::Term, removal::commits::Custody},
+    cluster::{
+        register::{Term, VoterSet},
+        removal::commits::Custody,
+    },
 };
+use pgherd_test_kit::wait_until;
 
 use crate::support::{
     Cluster, Instance,
@@ -115,4 +119,55 @@ async fn a_single_instance_starts_again_after_pg_resetwal() {
     wait_write(&only, ROW).await;
     assert_eq!(only.count_rows().await, 2);
     only.terminate().await;
+}
+
+/// The primary deletes rows without its replica, and writes their page to the disk. Its open segment then becomes all zeros.
+async fn rejoin_with_zeroed_segment(is_fork_in_segment: bool) {
+    let mut cluster = build_pair();
+    cluster.config.parameters.insert("shared_buffers".into(), "512kB".into());
+    let [first, second]: [Instance; 2] = bring_up(&cluster, 2).await.try_into().ok().unwrap();
+    cluster.register.edit(|register| register.quorum = VoterSet::default());
+    wait_primary(&cluster, &[&first, &second]).await.unwrap();
+    wait_write(&first, "CREATE TABLE public.rows AS SELECT generate_series(1, 100) AS id").await;
+    wait_write(&first, "CHECKPOINT; SELECT pg_switch_wal()").await;
+    if is_fork_in_segment {
+        wait_write(&first, "CREATE TABLE public.other ()").await;
+    }
+    let end = written(&first).await;
+    wait_for(&second, "up to date", |status| status.replayed_lsn >= end).await;
+    wait_report(&second, Term(2).into()).await;
+    wait_write(&first, "DELETE FROM public.rows WHERE id <= 40").await;
+    assert_eq!(first.count_rows().await, 60);
+    // These rows push every other page out of the small cache.
+    wait_write(
+        &first,
+        "CREATE TABLE public.large (id int); INSERT INTO public.large SELECT generate_series(1, 100000)",
+    )
+    .await;
+    let (segment, end) = (find_open_segment(&first).await, written(&first).await);
+    let marked = || Some(cluster.register.view().position.mark?.flushed?.lsn);
+    wait_until("the Lease knows that WAL", async || marked() >= Some(end)).await;
+    first.lose_power().await;
+    File::create(segment).unwrap().set_len(16 << 20).unwrap();
+    cluster.register.edit(|register| register.released = true);
+    wait_primary(&cluster, &[&second]).await.unwrap();
+
+    let first = cluster.start("c-0", "uid-0");
+    let is_back = |status: &InstanceStatus| streams(status) && status.term == Term(2) && !has_aside(&first);
+    let report = wait_for(&first, "following", is_back).await.divergent;
+    assert_eq!((first.count_rows().await, second.count_rows().await), (100, 100));
+    assert!(report.is_some_and(|tail| tail.lost.is_some()));
+    first.terminate().await;
+    second.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_former_primary_whose_wal_ends_before_the_fork_gets_a_new_copy() {
+    rejoin_with_zeroed_segment(true).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_former_primary_whose_wal_ends_before_its_own_mark_gets_a_new_copy() {
+    rejoin_with_zeroed_segment(false).await;
 }

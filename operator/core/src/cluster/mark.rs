@@ -35,6 +35,9 @@ pub struct Mark {
     /// whenever they write a mark, so it is never older than `flushed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed: Option<WalPoint>,
+    /// An earlier holder had flushed this, and its successor lacks it. Only the register's mark has it. Agents up to 0.9.0 drop it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub given_up: Option<WalPoint>,
     /// The transaction ID after the last one that had ended. It is used only to tell a user the size of a loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_xid: Option<u64>,
@@ -80,7 +83,8 @@ impl Mark {
         // WAL of the winner beyond the mark may have commits.
         let is_known = self.flushed.is_some_and(|known| known.timeline == end.timeline && end.lsn <= known.lsn);
         let committed = self.committed.filter(|point| is_known && winner.reaches(*point));
-        Self { term, flushed: Some(end), acknowledged, streamed, overdue, committed, next_xid: None, is_final: false }
+        let given_up = self.flushed.filter(|point| !winner.reaches(*point)).or(self.given_up);
+        Self { term, flushed: Some(end), acknowledged, streamed, overdue, committed, given_up, ..Self::default() }
     }
 
     /// The mark that replaces `self`. A primary that knows of no acknowledgement yet does not take back an earlier one. What
@@ -112,7 +116,18 @@ impl Register {
         // A holder writes its boot nonce before it starts PostgreSQL as primary, and its first mark only afterwards.
         let is_untouched = self.holder.as_ref().is_some_and(|holder| holder.boot_nonce.is_empty());
         let is_last = known.term == self.term || (known.term.next() == self.term && is_untouched);
-        Mark { is_final: known.is_final && is_last, ..known }
+        Mark { is_final: known.is_final && is_last, given_up: decided.given_up, ..known }
+    }
+
+    /// How far a former primary is known to have flushed its own timeline, if its WAL ends before that. `served` is the history of the
+    /// present primary, which has got all of its WAL on that timeline from the former one.
+    #[must_use]
+    pub fn find_destroyed_wal(&self, former: &Content, served: &TimelineHistory) -> Option<Lsn> {
+        let TimelineHistory { timeline, ancestors } = &former.history;
+        let later = served.ancestors.strip_prefix(ancestors.as_slice())?;
+        let fork = later.first().filter(|entry| entry.timeline == *timeline).map(|entry| entry.switch_lsn);
+        let marked = self.decided_mark().given_up.filter(|point| point.timeline == *timeline).map(|point| point.lsn);
+        fork.max(marked).filter(|known| *known > former.lsn)
     }
 }
 
@@ -194,5 +209,18 @@ mod tests {
         assert!(next.known_mark(Some(WRITTEN)).is_final);
         next.holder.as_mut().unwrap().boot_nonce = "n".into();
         assert!(!next.known_mark(Some(WRITTEN)).is_final);
+    }
+
+    #[test]
+    fn wal_is_destroyed_only_if_a_former_primary_ends_before_the_fork_or_before_its_mark() {
+        let first = TimelineHistory::root(TimelineId(1));
+        let (served, at) =
+            (first.fork(Lsn(500), TimelineId(2)), |lsn| Content { history: first.clone(), lsn: Lsn(lsn) });
+        let find = |marked, end| {
+            let mark = Mark { flushed: Some(at(marked).end()), ..Mark::default() }.after_claim(Term(2), &at(500));
+            Register { mark: Some(mark), ..Register::default() }.find_destroyed_wal(&at(end), &served)
+        };
+        assert_eq!([find(400, 499), find(700, 500), find(700, 699)], [500, 700, 700].map(|lsn| Some(Lsn(lsn))));
+        assert_eq!([find(400, 500), find(500, 900), find(700, 700)], [None; 3]);
     }
 }

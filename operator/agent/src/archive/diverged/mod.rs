@@ -30,7 +30,7 @@ const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Saves and reports a tail whose segments are in the folder `wal`, and says where its commits are then. Only the first call for a tail
 /// tries to save it. [`look_after_tails`] makes the later attempts.
 pub async fn keep_tail(agent: &Agent, book: &mut Book<'_>, wal: &Path, tail: Tail) -> Whereabouts {
-    if tail.end <= tail.fork {
+    if tail.end <= tail.fork && tail.is_end_known {
         return Whereabouts::Served;
     }
     if let Some(record) = book.find_covering(&tail) {
