@@ -22,6 +22,7 @@
 //! | [`api`] | Answers the operator, the other instances and the kubelet. |
 //! | [`process`] | The supervisor, the start of all tasks, and the control loop. |
 #![forbid(unsafe_code)]
+#![cfg_attr(test, allow(clippy::disallowed_methods, reason = "a test can read its own folders"))]
 #![allow(missing_docs, reason = "a name that says everything needs no comment; nobody else uses this crate")]
 
 pub mod api;

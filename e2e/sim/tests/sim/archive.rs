@@ -102,12 +102,12 @@ pub(crate) async fn keep_archiving(instance: Arc<Instance>) {
         if server.is_primary() && server.admits.load(Ordering::SeqCst) {
             archive.take(server.with(|data| DataDir::copied(data)));
         }
-        for name in kept::observe_ready(&pg_wal).filter(|_| server.is_primary()) {
+        for name in kept::observe_ready(&pg_wal).unwrap().filter(|_| server.is_primary()) {
             fs::remove_file(marks.join(format!("{name}.ready"))).unwrap();
             fs::remove_file(pg_wal.join(&name)).unwrap();
             archive.stored.lock().unwrap().insert(name);
         }
-        for name in kept::observe(&agent.layout) {
+        for name in kept::observe(&agent.layout).unwrap() {
             kept::forget(&agent.layout, &name).unwrap();
             archive.stored.lock().unwrap().insert(name);
         }

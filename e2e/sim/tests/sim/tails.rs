@@ -17,6 +17,7 @@ use pgherd_agent::{
         agent::Agent,
         archive::tails::{FoundEnd, Tail, TailStorage, TailUpload},
     },
+    volume::VolumeError,
 };
 use pgherd_core::backup::lost::{BranchVerdict, LostBranch, decide_fate};
 
@@ -69,8 +70,8 @@ impl Tails {
 
 #[async_trait]
 impl TailStorage for Tails {
-    fn is_truncated(&self, _directory: &Path) -> bool {
-        false
+    fn is_truncated(&self, _directory: &Path) -> Result<bool, VolumeError> {
+        Ok(false)
     }
 
     async fn observe_end(&self, directory: &Path) -> Option<FoundEnd> {

@@ -22,7 +22,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{archive::shared::own_location, postgres::sql::SUPERUSER, state::agent::Agent};
+use crate::{archive::shared::own_location, postgres::sql::SUPERUSER, state::agent::Agent, volume::folders::may_exist};
 
 /// Name of the subcommand that does it.
 const SUBCOMMAND: &str = "local-backup";
@@ -73,7 +73,7 @@ fn build_order(agent: &Agent, request: LocalBackupRequest) -> Result<Vec<u8>, Lo
         return Err(LocalBackupError::Refused("the instance is being shut down"));
     }
     let serves = matches!(agent.board.status().phase, Phase::Primary | Phase::Replica);
-    if layout.building_marker().exists() || !serves || agent.server.role().is_none() {
+    if may_exist(&layout.building_marker()) || !serves || agent.server.role().is_none() {
         return Err(LocalBackupError::Refused("the instance is not up as a primary or a replica"));
     }
     let mut own = own_location(agent).ok_or(LocalBackupError::Refused("the instance has no object store"))?;

@@ -9,7 +9,10 @@ use tokio::time::{Instant, sleep};
 use crate::{
     postgres::sql::{Session, SqlError},
     state::agent::Agent,
-    volume::wal_dir::parse_segment_name,
+    volume::{
+        folders::{may_exist, surely_exists},
+        wal_dir::parse_segment_name,
+    },
 };
 
 /// From the request to the answer.
@@ -59,8 +62,8 @@ pub async fn pass_archive_barrier(agent: &Agent) -> Result<ArchiveBarrier, Barri
     let mut archived = false;
     while !archived && Instant::now() < deadline {
         // The archiver renames .ready to .done; a segment that is gone altogether was archived and recycled.
-        let done = folder.join("archive_status").join(format!("{segment}.done")).exists();
-        let recycled = !folder.join(&segment).exists();
+        let done = surely_exists(&folder.join("archive_status").join(format!("{segment}.done")));
+        let recycled = !may_exist(&folder.join(&segment));
         archived = done || recycled;
         if !archived {
             sleep(Duration::from_millis(100)).await;

@@ -12,6 +12,7 @@ use std::{
 use crate::{
     base::layout::Layout,
     state::archive::request::{Answer, Request},
+    volume::folders::surely_exists,
 };
 
 /// Longer than the agent's own bound for a server that asks again by itself.
@@ -52,7 +53,7 @@ pub fn expect_wal() -> ExitCode {
 
 /// Whether no recovery ends for want of this file.
 fn has_other_source(pgdata: &Path, dest: &str) -> bool {
-    Path::new(dest).is_absolute() || pgdata.join("standby.signal").exists()
+    Path::new(dest).is_absolute() || surely_exists(&pgdata.join("standby.signal"))
 }
 
 fn decide_restore_exit(answer: io::Result<Answer>, goes_on: bool) -> u8 {

@@ -16,8 +16,10 @@ use crate::{
     base::layout::Layout,
     state::{agent::Agent, error::StepError},
     volume::{
+        VolumeError,
+        folders::{list_names, may_exist},
         local_state::{LocalState, sync_folder, write_durably},
-        wal_dir::{is_segment_name, list},
+        wal_dir::is_segment_name,
     },
 };
 
@@ -25,7 +27,7 @@ use crate::{
 /// given up. In one that has not led, a mark comes from elsewhere: pg_rewind takes over those of its source.
 ///
 /// # Errors
-/// [`StepError::Files`]: then neither may happen.
+/// [`StepError::Files`] if a segment can't be kept, and [`StepError::Volume`] if it is unknown which segments must be kept.
 pub fn keep_of(agent: &Agent, local: &LocalState) -> Result<(), StepError> {
     if !local.was_primary || agent.config().store.is_none() {
         return Ok(());
@@ -36,13 +38,13 @@ pub fn keep_of(agent: &Agent, local: &LocalState) -> Result<(), StepError> {
 /// Keeps the complete segments that PostgreSQL has marked as ready.
 fn keep(layout: &Layout) -> Result<(), StepError> {
     let pg_wal = layout.pgdata.join("pg_wal");
-    let names: Vec<String> = observe_ready(&pg_wal).filter(|name| pg_wal.join(name).exists()).collect();
+    let names: Vec<String> = observe_ready(&pg_wal)?.filter(|name| may_exist(&pg_wal.join(name))).collect();
     keep_by(layout, &names, link_or_copy)
 }
 
 /// Keeps these complete segments of a server that runs, as far as that takes no time. One that it has just removed is left out.
 pub(super) fn keep_quickly(layout: &Layout, names: &[String]) -> Result<(), StepError> {
-    keep_by(layout, names, |from, to| link(from, to).or_else(|error| if from.exists() { Err(error) } else { Ok(()) }))
+    keep_by(layout, names, |from, to| link(from, to).or_else(|error| if may_exist(from) { Err(error) } else { Ok(()) }))
 }
 
 fn keep_by(layout: &Layout, names: &[String], link: fn(&Path, &Path) -> io::Result<()>) -> Result<(), StepError> {
@@ -61,9 +63,9 @@ fn keep_by(layout: &Layout, names: &[String], link: fn(&Path, &Path) -> io::Resu
 }
 
 /// The segments that are marked as ready, oldest first.
-pub fn observe_ready(pg_wal: &Path) -> impl Iterator<Item = String> + use<> {
-    let ready = list(&pg_wal.join("archive_status")).into_iter();
-    ready.filter_map(|name| name.strip_suffix(".ready").map(str::to_owned)).filter(|name| is_segment_name(name))
+pub fn observe_ready(pg_wal: &Path) -> Result<impl Iterator<Item = String> + use<>, VolumeError> {
+    let ready = list_names(&pg_wal.join("archive_status"))?.into_iter();
+    Ok(ready.filter_map(|name| name.strip_suffix(".ready").map(str::to_owned)).filter(|name| is_segment_name(name)))
 }
 
 fn link(from: &Path, to: &Path) -> io::Result<()> {
@@ -84,9 +86,8 @@ fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// The segments that are kept, oldest first.
-#[must_use]
-pub fn observe(layout: &Layout) -> Vec<String> {
-    list(&layout.kept_wal()).into_iter().filter(|name| is_segment_name(name)).collect()
+pub fn observe(layout: &Layout) -> Result<Vec<String>, VolumeError> {
+    Ok(list_names(&layout.kept_wal())?.into_iter().filter(|name| is_segment_name(name)).collect())
 }
 
 /// Where a segment is kept, if it is.
@@ -100,7 +101,7 @@ pub fn find(layout: &Layout, name: &str) -> Option<PathBuf> {
 /// name must not come into the archive.
 pub fn forget_beyond(layout: &Layout, fork: Lsn, segment_bytes: u64) -> Result<(), StepError> {
     let ends_beyond = |name: &String| Segment::parse(name, segment_bytes).is_none_or(|segment| segment.end() > fork);
-    observe(layout).into_iter().filter(ends_beyond).try_for_each(|name| forget(layout, &name))
+    observe(layout)?.into_iter().filter(ends_beyond).try_for_each(|name| forget(layout, &name))
 }
 
 /// Forgets one segment, and the folder with the last one.
@@ -115,7 +116,7 @@ pub fn forget(layout: &Layout, name: &str) -> Result<(), StepError> {
 /// Takes what is kept out of pg_wal of a server that is stopped: pg_rewind writes anew what its source has as well, into the
 /// same file. What it needs of it is brought back by restore_command.
 pub fn take_out(layout: &Layout) -> Result<(), StepError> {
-    for name in observe(layout) {
+    for name in observe(layout)? {
         let path = layout.pgdata.join("pg_wal").join(name);
         match fs::remove_file(&path) {
             Err(source) if source.kind() != io::ErrorKind::NotFound => {
@@ -156,7 +157,7 @@ mod tests {
         // Again it does no harm.
         keep(&layout).unwrap();
         let names = ["000000010000000000000002", "000000010000000000000003"];
-        assert_eq!(observe(&layout), names);
+        assert_eq!(observe(&layout).unwrap(), names);
         fs::remove_dir_all(&layout.pgdata).unwrap();
         assert_eq!(fs::read_to_string(find(&layout, names[1]).unwrap()).unwrap(), names[1]);
         forget(&layout, names[0]).unwrap();
@@ -171,7 +172,7 @@ mod tests {
         let layout = scene(root.path());
         keep(&layout).unwrap();
         forget_beyond(&layout, Lsn(3 * SEGMENT), SEGMENT).unwrap();
-        assert_eq!(observe(&layout), ["000000010000000000000002"]);
+        assert_eq!(observe(&layout).unwrap(), ["000000010000000000000002"]);
         forget_beyond(&layout, Lsn(3 * SEGMENT - 1), SEGMENT).unwrap();
         assert!(!layout.kept_wal().exists());
     }
@@ -182,9 +183,20 @@ mod tests {
         let layout = scene(root.path());
         keep(&layout).unwrap();
         take_out(&layout).unwrap();
-        let left = list(&layout.pgdata.join("pg_wal"));
+        let left = list_names(&layout.pgdata.join("pg_wal")).unwrap();
         assert_eq!(left, ["000000010000000000000001", "archive_status"]);
-        assert_eq!(observe(&layout).len(), 2);
+        assert_eq!(observe(&layout).unwrap().len(), 2);
         assert_eq!(find(&layout, "../pgdata/pg_wal"), None);
+    }
+
+    #[test]
+    fn a_missing_folder_of_marks_is_empty_and_an_unreadable_one_is_an_error() {
+        let root = tempfile::tempdir().unwrap();
+        let layout = scene(root.path());
+        let marks = layout.pgdata.join("pg_wal/archive_status");
+        fs::remove_dir_all(&marks).unwrap();
+        keep(&layout).unwrap();
+        fs::write(&marks, "").unwrap();
+        assert!(keep(&layout).unwrap_err().to_string().contains("archive_status"));
     }
 }

@@ -54,13 +54,13 @@ async fn show_count(agent: &Agent) {
 /// which a full disk may prevent. Until then they are in pg_wal.
 fn count(layout: &Layout, with_pg_wal: bool) -> (u64, bool) {
     let local = if with_pg_wal { LocalState::read(&layout.pgdata) } else { Ok(None) };
-    let mut names = BTreeSet::new();
-    if local.as_ref().is_ok_and(|local| local.as_ref().is_some_and(|local| local.was_primary)) {
-        names.extend(kept::observe_ready(&layout.pgdata.join("pg_wal")));
-    }
+    let has_led = local.as_ref().is_ok_and(|local| local.as_ref().is_some_and(|local| local.was_primary));
+    let ready =
+        if has_led { kept::observe_ready(&layout.pgdata.join("pg_wal")).map(Vec::from_iter) } else { Ok(Vec::new()) };
     // A segment is kept before its mark goes, so this order misses none.
-    names.extend(kept::observe(layout));
-    (names.len() as u64, local.is_ok())
+    let listings = [ready, kept::observe(layout)];
+    let names: BTreeSet<&String> = listings.iter().flatten().flatten().collect();
+    (names.len() as u64, local.is_ok() && listings.iter().all(Result::is_ok))
 }
 
 #[cfg(test)]
@@ -89,6 +89,9 @@ mod tests {
         fs::create_dir_all(layout.kept_wal()).unwrap();
         fs::write(layout.kept_wal().join("000000010000000000000002"), "").unwrap();
         assert_eq!((count(&layout, true), count(&layout, false)), ((2, true), (1, true)));
+        fs::remove_dir_all(&marks).unwrap();
+        fs::write(&marks, "").unwrap();
+        assert_eq!(count(&layout, true), (1, false), "the marks can't be listed");
         fs::write(layout.pgdata.join(FILE_NAME), "damaged").unwrap();
         assert_eq!(count(&layout, true), (1, false));
     }

@@ -29,7 +29,7 @@ use super::{
 use crate::{
     base::causes::describe_chain,
     state::{agent::Agent, archive::tails::Tail},
-    volume::inherited::read_text,
+    volume::{folders::may_exist, inherited::read_text},
 };
 
 /// The notes in the store are not awaited for longer.
@@ -91,7 +91,7 @@ fn list_replayed(wal: &Path, tail: &Tail) -> Vec<TailSegment> {
 /// The history files of the tail's timelines. The first timeline has none.
 pub(super) fn name_own_histories(wal: &Path, tail: &Tail) -> Vec<WalFile> {
     let names = list_timelines_beyond(&tail.history, tail.fork).map(|timeline| format!("{timeline}.history"));
-    names.map(|name| WalFile { path: wal.join(&name), name }).filter(|file| file.path.exists()).collect()
+    names.map(|name| WalFile { path: wal.join(&name), name }).filter(|file| may_exist(&file.path)).collect()
 }
 
 /// Brings all of the tail into the archive, and returns the note about it that counts. No recovery along the served history may ever read

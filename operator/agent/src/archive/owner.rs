@@ -24,6 +24,7 @@ use crate::{
         agent::Agent,
         archive::{OwnerFinding, Refusal},
     },
+    volume::folders::may_exist,
 };
 
 /// What helps where a place is another cluster's.
@@ -50,7 +51,7 @@ pub async fn claim_own(agent: &Agent, store: &ObjectStore, location: &ClusterLoc
 
 async fn claim_place(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<(), Refusal> {
     // A copy gets its own origin last. Until then it would take the place in the name of its source, and be refused there ever after.
-    if agent.layout.building_marker().exists() {
+    if may_exist(&agent.layout.building_marker()) {
         return Err(Refusal::passing("the data directory is still being made"));
     }
     refuse_unmasked(agent).map_err(Refusal::passing)?;
@@ -113,7 +114,7 @@ pub(crate) async fn is_named_owner(
     timeline: TimelineId,
 ) -> Result<bool, OwnerError> {
     // A copy has the origin of its source until it is complete.
-    match read_history(agent, timeline).filter(|_| !agent.layout.building_marker().exists()) {
+    match read_history(agent, timeline).filter(|_| !may_exist(&agent.layout.building_marker())) {
         Some(text) => validate_owner(store, location, find_origin(&text)).await,
         None => Ok(false),
     }
@@ -142,9 +143,11 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
     let found = if claims {
         let cluster = name_cluster(agent);
         let pg_wal = agent.layout.pgdata.join("pg_wal");
-        let wal = sample_primary(agent).await.map(|sample| OwnWal {
+        let sample = sample_primary(agent).await;
+        let archived = sample.as_ref().map(|sample| observe_archived(&agent.layout.pgdata, sample)).transpose();
+        let wal = sample.zip(archived.map_err(|error| Refusal::of(&error))?).map(|(sample, archived)| OwnWal {
             first: find_first_timeline(&text, history.timeline),
-            archived: observe_archived(&agent.layout.pgdata, &sample),
+            archived,
             segment_bytes: sample.segment_bytes,
             pg_wal: &pg_wal,
         });

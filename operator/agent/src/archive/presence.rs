@@ -15,6 +15,7 @@ use super::owner::{claim_again, validate_own};
 use crate::{
     base::causes::describe_chain,
     state::{agent::Agent, archive::Refusal},
+    volume::folders::may_exist,
 };
 
 /// A change of the role or of the configuration is noticed within this time.
@@ -77,7 +78,7 @@ impl Round {
         let config = agent.config();
         let store = config.store.clone()?;
         let (status, register) = (agent.board.status(), agent.lease.known().unwrap_or_default());
-        let system_id = status.system_id.filter(|_| !agent.layout.building_marker().exists());
+        let system_id = status.system_id.filter(|_| !may_exist(&agent.layout.building_marker()));
         let is_holder = register.holder.is_some_and(|holder| holder.pod == agent.identity.pod);
         let part = match is_holder && system_id.is_some() && system_id == register.system_id {
             true if status.is_primary => Part::Primary,

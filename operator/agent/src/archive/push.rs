@@ -64,7 +64,8 @@ pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &s
     if begins_uploads && is_segment_name(name) {
         // Segments that are marked as ready are complete, and do not change any more.
         let pg_wal = agent.layout.pgdata.join("pg_wal");
-        let ready = observe_ready(&pg_wal).filter(|ready| ready.as_str() >= name);
+        let ready = observe_ready(&pg_wal).map_err(|error| Refusal::of(&error))?;
+        let ready = ready.filter(|ready| ready.as_str() >= name);
         shared.uploads.fill(writer.uploader(), generation, &pg_wal, ready);
     }
     match shared.uploads.push(writer.uploader(), generation, &file, name).await {

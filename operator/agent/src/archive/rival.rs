@@ -93,7 +93,8 @@ async fn observe_writing(agent: &Agent) -> Result<(TimelineHistory, bool), Refus
     let history = agent.board.status().history.ok_or_else(|| Refusal::passing("the timeline is not known yet"))?;
     let local = LocalState::read(&agent.layout.pgdata).map_err(|error| Refusal::of(&error))?;
     let timeline = history.timeline.to_string();
-    let has_ready = observe_ready(&agent.layout.pgdata.join("pg_wal")).any(|name| name.starts_with(&timeline));
+    let mut ready = observe_ready(&agent.layout.pgdata.join("pg_wal")).map_err(|error| Refusal::of(&error))?;
+    let has_ready = ready.any(|name| name.starts_with(&timeline));
     Ok((history, has_ready && local.is_some_and(|local| local.was_primary)))
 }
 

@@ -29,6 +29,7 @@ use crate::{
     base::causes::describe_chain,
     postgres::probe::Sample,
     state::{agent::Agent, archive::Refusal, status::observe_history},
+    volume::folders::{may_exist, surely_exists},
 };
 
 /// A look at the store waits this long for the segments that it has found missing. The next look goes on with the rest.
@@ -59,15 +60,18 @@ pub(super) struct Found {
 }
 
 impl Writer {
-    /// None on a standby, without a store, and while the data directory is made or upgraded.
+    /// None on a standby, without a store, while the data directory is made or upgraded, and if pg_wal can't be read.
     pub(super) fn observe(agent: &Agent, sample: &Sample) -> Option<Self> {
-        if sample.in_recovery || agent.layout.building_marker().exists() {
+        if sample.in_recovery || may_exist(&agent.layout.building_marker()) {
             return None;
         }
+        let archived = observe_archived(&agent.layout.pgdata, sample).inspect_err(|error| {
+            tracing::warn!(error = describe_chain(error), "failed to find out which WAL waits for the archive");
+        });
         Some(Self {
             location: own_location(agent).filter(|location| location.system_id == sample.system_id)?,
             history: observe_history(&agent.layout, sample)?,
-            archived: observe_archived(&agent.layout.pgdata, sample),
+            archived: archived.ok()?,
             written: sample.received,
             segment_bytes: sample.segment_bytes,
             server_version: sample.server_version,
@@ -188,5 +192,7 @@ fn disown(judgement: &mut Judgement) {
 fn find_mendable(agent: &Agent, judgement: &Judgement) -> Option<String> {
     let wanting = judgement.verdicts.iter().filter(|(id, _)| !judgement.own_wal_only.contains(id));
     let mut first = wanting.filter_map(|(_, verdict)| verdict.gaps()?.0.first());
-    first.find(|name| !name.ends_with(".history") && agent.layout.pgdata.join("pg_wal").join(name).exists()).cloned()
+    first
+        .find(|name| !name.ends_with(".history") && surely_exists(&agent.layout.pgdata.join("pg_wal").join(name)))
+        .cloned()
 }

@@ -26,7 +26,7 @@ use crate::{
     base::causes::describe_chain,
     postgres::probe::Sample,
     state::{agent::Agent, archive::Refusal},
-    volume::wal_dir::parse_segment_name,
+    volume::{VolumeError, wal_dir::parse_segment_name},
 };
 
 /// While the former data of the cluster could serve instead, a restore in place waits only this long for the object store.
@@ -83,10 +83,10 @@ pub(super) async fn connect_own(agent: &Agent) -> Result<(ObjectStore, ClusterLo
 }
 
 /// Up to where a primary has nothing left to archive: the start of the first segment that waits or is still written.
-pub(super) fn observe_archived(pgdata: &Path, sample: &Sample) -> Lsn {
+pub(super) fn observe_archived(pgdata: &Path, sample: &Sample) -> Result<Lsn, VolumeError> {
     let (pg_wal, bytes) = (pgdata.join("pg_wal"), sample.segment_bytes.max(1));
-    let waiting = kept::observe_ready(&pg_wal).filter_map(|name| parse_segment_name(&name, bytes));
-    Lsn(waiting.map(|(_, number)| number).fold(sample.received.0 / bytes, u64::min) * bytes)
+    let waiting = kept::observe_ready(&pg_wal)?.filter_map(|name| parse_segment_name(&name, bytes));
+    Ok(Lsn(waiting.map(|(_, number)| number).fold(sample.received.0 / bytes, u64::min) * bytes))
 }
 
 pub(super) async fn connect(cached: &Cached, config: &StoreConfig) -> Result<Arc<ObjectStore>, Refusal> {

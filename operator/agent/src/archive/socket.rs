@@ -29,7 +29,7 @@ use crate::{
         agent::Agent,
         archive::request::{Answer, Request},
     },
-    volume::wal_dir::list,
+    volume::folders::list_for_cleanup,
 };
 
 /// A server that asks again by itself gets its answer within this time.
@@ -63,7 +63,7 @@ pub async fn serve(agent: Arc<Agent>, state: Arc<State>) {
 
 /// What an earlier process was fetching when it died.
 fn remove_partial(pg_wal: &Path) {
-    for file in list(pg_wal).into_iter().filter(|file| file.starts_with(wal::PARTIAL_PREFIX)) {
+    for file in list_for_cleanup(pg_wal).into_iter().filter(|file| file.starts_with(wal::PARTIAL_PREFIX)) {
         if let Err(error) = fs::remove_file(pg_wal.join(&file)) {
             tracing::warn!(file, error = %error, "failed to remove an incomplete WAL file");
         }

@@ -22,7 +22,10 @@ use crate::{
     archive::shared::own_location,
     base::causes::describe_chain,
     state::{agent::Agent, error::StepError},
-    volume::{local_state::write_durably, wal_dir::list},
+    volume::{
+        folders::{list_for_cleanup, may_exist},
+        local_state::write_durably,
+    },
 };
 
 /// Nobody can write while the archive is asked: longer than this it is not waited for.
@@ -32,7 +35,7 @@ pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
 pub fn hold_known_numbers(pgdata: &Path, register: &Register, own: TimelineId) -> Result<(), StepError> {
     for number in own.0.saturating_add(1)..=find_taken_timeline(register).map_or(0, |taken| taken.0) {
         let path = pgdata.join("pg_wal").join(format!("{}.history", TimelineId(number)));
-        if !path.exists() {
+        if !may_exist(&path) {
             tracing::warn!(
                 timeline = number,
                 "an earlier primary has used this timeline; the promotion skips its number"
@@ -69,7 +72,7 @@ pub async fn hold_taken_numbers(agent: &Agent, own: TimelineId) {
 /// began stay, for replicas ask for them.
 pub fn release_numbers(pgdata: &Path) {
     let folder = pgdata.join("pg_wal");
-    for name in list(&folder).into_iter().rev().filter(|name| name.ends_with(".history")) {
+    for name in list_for_cleanup(&folder).into_iter().rev().filter(|name| name.ends_with(".history")) {
         let path = folder.join(&name);
         // A power cut could leave the placeholder of an agent up to 0.6.0 empty. A real history is never empty.
         if !fs::read(&path).is_ok_and(|content| content.is_empty() || content == PLACEHOLDER.as_bytes()) {
@@ -89,7 +92,7 @@ async fn find_and_hold(agent: &Agent, own: TimelineId) -> Result<(), String> {
         let name = format!("{}.history", TimelineId(number));
         let path = agent.layout.pgdata.join("pg_wal").join(&name);
         // What is here already counts for PostgreSQL as it is.
-        if path.exists() {
+        if may_exist(&path) {
             continue;
         }
         if !wal::is_archived(&store, &location, &name).await.map_err(|error| describe_chain(&error))? {
@@ -119,6 +122,6 @@ mod tests {
         }
         fs::write(folder.join("000000030000000000000003"), "").unwrap();
         release_numbers(pgdata.path());
-        assert_eq!(list(&folder), ["00000002.history", "00000003.history", "000000030000000000000003"]);
+        assert_eq!(list_for_cleanup(&folder), ["00000002.history", "00000003.history", "000000030000000000000003"]);
     }
 }

@@ -58,7 +58,7 @@ pub fn apply_certificates(source: &Path, target: &Path) -> Result<bool, TlsError
     };
     let mut files = FILES.iter().map(|name| read(name)).collect::<Result<Vec<_>, _>>()?;
     // The configuration may name this file before the Secret has it, and PostgreSQL would not start.
-    let (_, of_clients) = read(if source.join(CLIENT_CA).exists() { CLIENT_CA } else { "ca.crt" })?;
+    let (_, of_clients) = read(if source.join(CLIENT_CA).try_exists().unwrap_or(true) { CLIENT_CA } else { "ca.crt" })?;
     files.push((CLIENT_CA.to_owned(), of_clients));
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(target);
     made.map_err(|source| TlsError::Io { action: "create", path: target.to_owned(), source })?;

@@ -33,6 +33,7 @@ use crate::{
     base::layout::{Layout, slot_name},
     postgres::extensions,
     volume::{
+        folders::may_exist,
         inherited::{keep_inherited, read_text},
         local_state::{sync_folder, write_durably},
     },
@@ -179,7 +180,7 @@ fn build_conf_input(
             _ => String::new(),
         },
         synchronous_standby_names: role.standby_names(),
-        keeps_files: layout.kept_wal().exists(),
+        keeps_files: may_exist(&layout.kept_wal()),
         parameters: with_wal_limits(config.parameters.clone(), observe_wal_room(layout), segment_bytes),
         segment_bytes,
         fitted: started.fit(config, segment_bytes),
@@ -291,11 +292,11 @@ pub fn forget_altered_settings(layout: &Layout) -> Result<bool, ConfigError> {
 pub fn apply_signal_file(pgdata: &Path, wanted: Option<&str>) -> Result<(), ConfigError> {
     for name in ["standby.signal", "recovery.signal"] {
         let path = pgdata.join(name);
-        let done = match (wanted == Some(name), path.exists()) {
+        let done = path.try_exists().and_then(|is_there| match (wanted == Some(name), is_there) {
             (true, false) => fs::write(&path, ""),
             (false, true) => fs::remove_file(&path),
             _ => Ok(()),
-        };
+        });
         done.map_err(|source| ConfigError { path, source })?;
     }
     sync_folder(pgdata).map_err(|source| ConfigError { path: pgdata.to_owned(), source })

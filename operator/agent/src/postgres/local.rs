@@ -55,7 +55,7 @@ use crate::{
         file_work,
         layout::{Layout, slot_name},
     },
-    volume::{wal::place_wal, wal_dir},
+    volume::{folders::is_empty, wal::place_wal, wal_dir},
 };
 
 /// Nobody waits for a copy's first byte.
@@ -135,7 +135,7 @@ impl LocalPostgres {
         let pgdata = &self.layout.pgdata;
         let control = observe_control(binaries, pgdata).await?;
         let (minimums, major) = (&control.minimums, observe_major(pgdata));
-        let is_prepared = || !control.shut_down || !wal_dir::list(&pgdata.join("pg_twophase")).is_empty();
+        let is_prepared = || !control.shut_down || !matches!(is_empty(&pgdata.join("pg_twophase")), Ok(true));
         let mut settings = match role {
             // Transactions that are prepared, or may be in WAL that is yet to be replayed, need as many places as they were prepared with.
             Role::Primary { .. } if is_prepared() => minimums.prepared_above_configured(&config.parameters, major),

@@ -30,7 +30,10 @@ use super::{
     log::{self, LogWatch},
     priority, senders, stray,
 };
-use crate::base::{allocator, file_work::remove_stale, layout::Layout};
+use crate::{
+    base::{allocator, file_work::remove_stale, layout::Layout},
+    volume::folders::surely_exists,
+};
 
 /// Variables of the environment (of the official image, or of libpq) which the server must not be led by.
 const UNWANTED: [&str; 12] = [
@@ -234,7 +237,7 @@ impl Process {
     /// writes its lock file after it has installed the handler, so that file is awaited.
     pub async fn reload(&self) {
         let (lock_file, deadline) = (self.layout.pgdata.join("postmaster.pid"), Instant::now() + QUICK_DEATH);
-        while !lock_file.exists() && self.state().await == ProcessState::Running && Instant::now() < deadline {
+        while !surely_exists(&lock_file) && self.state().await == ProcessState::Running && Instant::now() < deadline {
             sleep(STOP_POLL).await;
         }
         let inner = self.inner.lock().await;
@@ -336,7 +339,7 @@ async fn await_last_write(layout: &Layout) {
     let end = Instant::now() + LAST_WORK;
     // The next start removes it.
     let statistics = layout.pgdata.join("pg_stat/pgstat.stat");
-    while !statistics.exists() && Instant::now() < end {
+    while !surely_exists(&statistics) && Instant::now() < end {
         sleep(STOP_POLL).await;
     }
 }

@@ -106,14 +106,14 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     // The operator may make a register from the first answer that shows the data, so that answer must have the ids too.
     used_restores::keep(agent, &seen.lease.register)?;
     let data = observe_data(agent).await?;
-    let next = decide(agent, &seen.lease.register, &data).await;
+    let next = decide(agent, &seen.lease.register, &data).await?;
     let config = agent.config();
     if retries.holds_off(&next, &config, Instant::now()) {
         return Ok(());
     }
     let (register, next) = if needs_fresh_register(&next) {
         let fresh = agent.lease.refresh().await.map_err(LeaseError::from)?;
-        let next = decide(agent, &fresh.lease.register, &data).await;
+        let next = decide(agent, &fresh.lease.register, &data).await?;
         (fresh.lease.register, next)
     } else {
         (seen.lease.register, next)
@@ -156,9 +156,9 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     })
 }
 
-async fn decide(agent: &Agent, register: &Register, data: &DataView) -> LocalStep {
+async fn decide(agent: &Agent, register: &Register, data: &DataView) -> Result<LocalStep, StepError> {
     let postgres = observe_postgres(agent).await;
-    decide_local(&LocalInput {
+    Ok(decide_local(&LocalInput {
         pod: &agent.identity.pod,
         pod_uid: &agent.identity.pod_uid,
         register,
@@ -166,8 +166,8 @@ async fn decide(agent: &Agent, register: &Register, data: &DataView) -> LocalSte
         postgres: &postgres,
         instances: agent.config().instances,
         diverged: agent.server.diverged(),
-        standby: standby::observe_order(agent, data),
-    })
+        standby: standby::observe_order(agent, data)?,
+    }))
 }
 
 /// Steps that can't be taken back, or that make a primary, start from a register that was just read.

@@ -21,7 +21,7 @@ use crate::{
         slot_files::observe_logical_slots,
     },
     state::agent::Agent,
-    volume::{inherited::read_text, local_state::LocalState, observe_scarcity, wal_dir},
+    volume::{folders::may_exist, inherited::read_text, local_state::LocalState, observe_scarcity, wal_dir},
 };
 
 /// The history of the WAL that a running server holds.
@@ -39,7 +39,7 @@ pub fn observe_history(layout: &Layout, sample: &Sample) -> Option<TimelineHisto
 #[must_use]
 pub fn observe_origin(layout: &Layout, timeline: TimelineId) -> Option<String> {
     let text = read_text(&layout.pgdata.join("pg_wal").join(format!("{timeline}.history")));
-    find_origin(&text).filter(|_| !layout.building_marker().exists()).map(str::to_owned)
+    find_origin(&text).filter(|_| !may_exist(&layout.building_marker())).map(str::to_owned)
 }
 
 pub fn show_sample(agent: &Agent, sample: &Sample) {

@@ -10,7 +10,7 @@ use crate::{
     volume::{
         aside::has_data_aside,
         before_restore::is_set_aside,
-        folders::{is_empty, is_without_wal},
+        folders::{exists, is_empty, is_without_wal},
         followed::observe_followed,
         lineage::read_system_id,
         local_state::LocalState,
@@ -42,7 +42,7 @@ pub async fn observe_data(agent: &Agent) -> Result<DataView, StepError> {
         show(VolumeContent::Unusable(defect), lineage.system_id.as_deref());
         return Ok(DataView::Unusable { defect, lineage });
     }
-    if layout.building_marker().exists() {
+    if exists(&layout.building_marker())? {
         show(VolumeContent::Unfinished, None);
         return Ok(DataView::Partial);
     }
@@ -63,7 +63,7 @@ fn observe_defect(layout: &Layout) -> Result<Option<Defect>, StepError> {
         _ if observe_purpose(layout) == Some(Purpose::Rewind) => Some(Defect::HalfRewound),
         (true, None) => Some(Defect::WalNotMounted),
         (true, Some(_)) => Some(Defect::WalLost),
-        (false, _) => layout.building_marker().exists().then_some(Defect::Unrecognized),
+        (false, _) => exists(&layout.building_marker())?.then_some(Defect::Unrecognized),
     })
 }
 

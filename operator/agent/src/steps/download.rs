@@ -21,7 +21,7 @@ use crate::{
     observe::differences::KEPT_SOURCE_FILES,
     postgres::{binaries::Binaries, error::PostgresError},
     state::{agent::Agent, error::StepError},
-    volume::{VolumeError, marker, pgdata, removal::remove_scratch},
+    volume::{VolumeError, folders::exists, marker, pgdata, removal::remove_scratch},
 };
 
 /// A download beside a running server counts on this part of the memory.
@@ -40,8 +40,8 @@ pub(super) fn describe_intent(agent: &Agent, backup: &BackupRecord, recovery: Op
 
 /// Finds out where this attempt begins, and deletes what it can't use.
 pub(super) fn take_up(layout: &Layout, intent: &Intent) -> Result<Sequel, VolumeError> {
-    let has = |name: &str| layout.pgdata.join(name).exists();
-    let is_recovering = ["recovery.signal", "pg_wal", KEPT_SOURCE_FILES].into_iter().all(has);
+    let has = |name: &str| exists(&layout.pgdata.join(name));
+    let is_recovering = has("recovery.signal")? && has("pg_wal")? && has(KEPT_SOURCE_FILES)?;
     let remains = Remains { is_restored: is_restored(&layout.pgdata), is_recovering };
     let sequel = decide_sequel(marker::observe_restore(layout).as_ref(), intent, remains);
     tracing::info!(backup = intent.backup_id, ?sequel, "taking up the restore");

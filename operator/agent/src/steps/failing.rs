@@ -15,7 +15,7 @@ use crate::{
         agent::Agent,
         error::{StepError, last_words},
     },
-    volume::local_state::write_durably,
+    volume::{folders::may_exist, local_state::write_durably},
 };
 
 /// From so many failures on, and for so long, it is not taken for something that passes by itself.
@@ -33,7 +33,7 @@ pub async fn observe_failure(agent: &Agent) -> Option<String> {
     }
     let deaths = agent.server.streaming.note_death();
     let lasts = agent.server.streaming.not_streaming_for();
-    if deaths < MANY || lasts < LONG || agent.layout.replaced_record().exists() {
+    if deaths < MANY || lasts < LONG || may_exist(&agent.layout.replaced_record()) {
         return None;
     }
     Some(format!("its recovery failed {deaths} times in {} s: {}", lasts.as_secs(), last_words(log)))

@@ -113,7 +113,13 @@ pub async fn start_detached(agent: &Agent) -> Result<(), StepError> {
 async fn start_as(agent: &Agent, upstream: Option<Upstream>) -> Result<(), StepError> {
     volume::validate_room(&agent.layout)?;
     let local = read_local(&agent.layout)?;
-    kept::keep_of(agent, &local)?;
+    match kept::keep_of(agent, &local) {
+        // An election may need this instance. It neither follows anybody nor is rewound until the WAL is kept.
+        Err(StepError::Volume(error)) if upstream.is_none() => {
+            tracing::warn!(error = describe_chain(&error), "failed to find out which WAL the archive lacks");
+        }
+        kept => kept?,
+    }
     release_numbers(&agent.layout.pgdata);
     let role = build_role(agent, upstream, &local, !former_primary::keeps_port_closed(agent));
     agent.server.postgres.start(&role).await?;

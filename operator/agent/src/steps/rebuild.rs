@@ -11,7 +11,10 @@ use crate::{
     lease::holding::LeaseError,
     postgres::config::Role,
     state::{agent::Agent, error::StepError},
-    volume::local_state::{LocalState, LocalStateError},
+    volume::{
+        folders::exists,
+        local_state::{LocalState, LocalStateError},
+    },
 };
 
 /// A step that is under way is waited for so long.
@@ -34,7 +37,7 @@ pub enum RebuildError {
 /// Moves the data directory aside; the next step makes a new one. One that is being made already is left alone.
 pub async fn rebuild(agent: &Agent) -> Result<(), RebuildError> {
     let _acting = timeout(BUSY, agent.acting.lock()).await.map_err(|_| RebuildError::Busy)?;
-    if agent.layout.building_marker().exists() {
+    if exists(&agent.layout.building_marker()).map_err(|error| RebuildError::Action(error.into()))? {
         return Ok(());
     }
     let local = observe_local(agent).await.map_err(RebuildError::Action)?;

@@ -14,7 +14,10 @@ use crate::{
     base::causes::describe_chain,
     postgres::control::ControlData,
     state::{agent::Agent, error::StepError},
-    volume::{validate_room, wal_dir},
+    volume::{
+        folders::{list_names, may_exist},
+        validate_room, wal_dir,
+    },
 };
 
 /// Fills the gap between the data's last checkpoint and the WAL volume's oldest segment. It does nothing where there is no such gap.
@@ -24,11 +27,12 @@ use crate::{
 pub(super) async fn fetch(agent: &Agent) -> Result<(), StepError> {
     let pgdata = &agent.layout.pgdata;
     // With this file, the recovery begins at a checkpoint that pg_control does not name.
-    if agent.layout.wal_volume.is_none() || pgdata.join("backup_label").exists() {
+    if agent.layout.wal_volume.is_none() || may_exist(&pgdata.join("backup_label")) {
         return Ok(());
     }
     let control = agent.server.postgres.control().await?;
-    let (first, present) = (control.redo.0 / control.segment_bytes, observe_numbers(pgdata, control.segment_bytes));
+    let names = list_names(&pgdata.join("pg_wal"))?;
+    let (first, present) = (control.redo.0 / control.segment_bytes, find_numbers(&names, control.segment_bytes));
     if find_gap(first, &present) != Some(first) {
         return Ok(());
     }
@@ -49,7 +53,7 @@ async fn fill_gap(agent: &Agent, control: &ControlData, mut present: BTreeSet<u6
     let Some(location) = own_location(agent).filter(|location| location.system_id == control.system_id) else {
         return Ok(false);
     };
-    let (history, bytes) = (observe_newest_history(&agent.layout.pgdata, control), control.segment_bytes);
+    let (history, bytes) = (observe_newest_history(&agent.layout.pgdata, control)?, control.segment_bytes);
     let mut source = NewerWal::open(agent, location, &history, control.redo, history.timeline, bytes).await?;
     let Some(first) = source.segments.recv().await.transpose()? else { return Ok(false) };
     while find_gap(first.begin.0 / bytes + 1, &present).is_some() {
@@ -62,8 +66,7 @@ async fn fill_gap(agent: &Agent, control: &ControlData, mut present: BTreeSet<u6
     place(agent, first).await.map(|()| true)
 }
 
-fn observe_numbers(pgdata: &Path, segment_bytes: u64) -> BTreeSet<u64> {
-    let names = wal_dir::list(&pgdata.join("pg_wal"));
+fn find_numbers(names: &[String], segment_bytes: u64) -> BTreeSet<u64> {
     names.iter().filter_map(|name| Some(wal_dir::parse_segment_name(name, segment_bytes)?.1)).collect()
 }
 
@@ -73,13 +76,13 @@ fn find_gap(first: u64, present: &BTreeSet<u64>) -> Option<u64> {
 }
 
 /// The history of the newest timeline on the WAL volume that continues this data.
-fn observe_newest_history(pgdata: &Path, control: &ControlData) -> TimelineHistory {
+fn observe_newest_history(pgdata: &Path, control: &ControlData) -> Result<TimelineHistory, StepError> {
     let own = wal_dir::observe_history(pgdata, control.timeline);
-    let names = wal_dir::list(&pgdata.join("pg_wal"));
+    let names = list_names(&pgdata.join("pg_wal"))?;
     let timelines = names.iter().filter_map(|name| wal_dir::parse_segment_name(name, control.segment_bytes));
     let later: BTreeSet<TimelineId> = timelines.map(|(timeline, _)| timeline).filter(|it| *it > own.timeline).collect();
     let mut histories = later.into_iter().rev().map(|timeline| wal_dir::observe_history(pgdata, timeline));
-    histories.find(|history| !wal_dir::is_diverged(&own, control.lsn, history)).unwrap_or(own)
+    Ok(histories.find(|history| !wal_dir::is_diverged(&own, control.lsn, history)).unwrap_or(own))
 }
 
 #[cfg(test)]

@@ -162,7 +162,7 @@ fn is_ready_for_rewind(source: &UpstreamState) -> bool {
 /// The end of this data directory's WAL. Where only a recovery can tell, a standby that follows nobody does it. None if that WAL
 /// is gone or damaged.
 async fn observe_end(agent: &Agent) -> Result<Option<OwnEnd>, StepError> {
-    if agent.tail_storage.is_truncated(&agent.layout.pgdata) {
+    if agent.tail_storage.is_truncated(&agent.layout.pgdata)? {
         return Ok(None);
     }
     if agent.server.postgres.state().await == ProcessState::Running {

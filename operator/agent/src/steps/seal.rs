@@ -15,7 +15,7 @@ use crate::{
     lease::promise_book::PromiseInForce,
     postgres::{config::Role, probe::Sample, process::ProcessState},
     state::{agent::Agent, archive::intake::ArchiveRemainder, error::StepError, status},
-    volume::local_state::LocalState,
+    volume::{folders::surely_exists, local_state::LocalState},
 };
 
 /// From the request to the report.
@@ -86,7 +86,7 @@ pub async fn seal(agent: &Agent, request: impl Into<SealRequest>) -> Result<Seal
     agent.needed.notify_waiters();
     let _acting = tokio::time::timeout(BUSY, agent.acting.lock()).await.map_err(busy)?;
     let action = |error: StepError| SealError::Action(describe_chain(&error));
-    if agent.layout.building_marker().exists() {
+    if surely_exists(&agent.layout.building_marker()) {
         return Err(SealError::NoData("it is being made".to_owned()));
     }
     let known = LocalState::read(&agent.layout.pgdata).map_err(|error| SealError::Action(describe_chain(&error)))?;

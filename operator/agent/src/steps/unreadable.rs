@@ -18,7 +18,12 @@ use crate::{
         process::ProcessState,
     },
     state::{agent::Agent, error::StepError},
-    volume::{local_state::LocalState, wal_dir::observe_history, wal_scan::observe_newest_wal},
+    volume::{
+        folders::{may_exist, surely_exists},
+        local_state::LocalState,
+        wal_dir::observe_history,
+        wal_scan::observe_newest_wal,
+    },
 };
 
 /// The size of `pg_control` (`PG_CONTROL_FILE_SIZE`).
@@ -64,7 +69,7 @@ pub async fn replace_if_unreadable(agent: &Agent) -> Result<bool, StepError> {
 /// Errors other than a missing file may pass, and say nothing about the data.
 fn observe_damage(agent: &Agent) -> Option<&'static str> {
     let layout = &agent.layout;
-    if layout.building_marker().exists() || !layout.pgdata.join("PG_VERSION").exists() {
+    if may_exist(&layout.building_marker()) || !surely_exists(&layout.pgdata.join("PG_VERSION")) {
         return None;
     }
     match layout.pgdata.join("global/pg_control").metadata() {
@@ -80,7 +85,7 @@ fn find_primary<'a>(agent: &Agent, register: &'a Register, local: &LocalState) -
     let holder = register.holder.as_ref().filter(|holder| holder.pod != *pod);
     let serves = !register.state().is_term_over() && local.term.max(local.sealed_term) <= register.term;
     let holder = holder.filter(|_| serves).ok_or("no other instance is the primary")?;
-    if agent.layout.replaced_record().exists() {
+    if may_exist(&agent.layout.replaced_record()) {
         return Err("it was rebuilt less than an hour ago");
     }
     Ok(&holder.pod)

@@ -15,7 +15,7 @@ use crate::{
     postgres::{binaries::Binaries, config::observe_major, process::StopMode},
     state::{agent::Agent, error::StepError},
     tenure::keep::renew,
-    volume::{VolumeError, local_state::LocalState, upgrade::Volume, upgrade_record::Record},
+    volume::{VolumeError, folders::exists, local_state::LocalState, upgrade::Volume, upgrade_record::Record},
 };
 
 /// Upgrades. The renewals go on meanwhile.
@@ -50,7 +50,7 @@ pub async fn upgrade(agent: &Agent, register: &Register, version: u32) -> Result
 /// Why no server may be started yet.
 pub async fn recover(agent: &Agent) -> Result<(), StepError> {
     let data = &agent.layout.pgdata;
-    if agent.layout.building_marker().exists() {
+    if exists(&agent.layout.building_marker())? {
         return Ok(());
     }
     Volume::of(data).recover().map_err(explain)?;

@@ -11,7 +11,10 @@ use std::{
 };
 
 use super::VolumeError;
-use crate::{base::layout::KEPT_WAL, volume::local_state::sync_folder};
+use crate::{
+    base::{causes::describe_chain, layout::KEPT_WAL},
+    volume::local_state::sync_folder,
+};
 
 /// What a folder is for. Its name alone tells that.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,6 +150,22 @@ pub(super) fn list_entries(folder: &Path) -> Result<Vec<PathBuf>, VolumeError> {
     Ok(entries)
 }
 
+/// The names in a folder, sorted. Only a folder that does not exist counts as empty.
+pub fn list_names(folder: &Path) -> Result<Vec<String>, VolumeError> {
+    match list_entries(folder) {
+        Err(VolumeError::Files { source, .. }) if source.kind() == NotFound => Ok(Vec::new()),
+        entries => Ok(entries?.iter().map(|entry| name_of(entry)).collect()),
+    }
+}
+
+/// The same for a cleanup that may be left undone. It logs an error, and returns no names then.
+pub(crate) fn list_for_cleanup(folder: &Path) -> Vec<String> {
+    list_names(folder).unwrap_or_else(|error| {
+        tracing::warn!(error = describe_chain(&error), "failed to look for leftover files");
+        Vec::new()
+    })
+}
+
 /// Each data directory on `volume` whose `pg_wal` is a link, with the place that the link names.
 pub(super) fn list_wal_links(volume: &Path) -> Result<Vec<(PathBuf, PathBuf)>, VolumeError> {
     let mut links = Vec::new();
@@ -166,7 +185,7 @@ pub(super) fn list_wal_links(volume: &Path) -> Result<Vec<(PathBuf, PathBuf)>, V
 #[must_use]
 pub fn is_without_wal(pgdata: &Path) -> bool {
     let link = pgdata.join("pg_wal");
-    link.is_symlink() && !link.exists()
+    link.is_symlink() && !may_exist(&link)
 }
 
 /// The name of every kind of data directory begins like that of PGDATA.
@@ -182,6 +201,16 @@ pub(crate) fn name_of(folder: &Path) -> String {
 /// Unlike [`Path::exists`], this does not take an error for absence.
 pub(crate) fn exists(path: &Path) -> Result<bool, VolumeError> {
     path.try_exists().map_err(VolumeError::file("look for", path))
+}
+
+/// False only if the path is proven to be absent. Use it where absence permits something.
+pub(crate) fn may_exist(path: &Path) -> bool {
+    path.try_exists().unwrap_or(true)
+}
+
+/// True only if the path is proven to exist. Use it where presence permits something, or where an error must not stop a promotion.
+pub(crate) fn surely_exists(path: &Path) -> bool {
+    path.try_exists().unwrap_or(false)
 }
 
 /// A folder that does not exist is empty too.

@@ -21,7 +21,7 @@ use pgherd_core::{
 
 use super::{
     VolumeError,
-    folders::{Kind, exists, list_wal_links, name_of},
+    folders::{Kind, exists, list_wal_links, may_exist, name_of},
     lineage::read_lineage,
     local_state::sync_folder,
     marker::is_disposable,
@@ -165,7 +165,7 @@ fn delete_wal_of(directory: &Path) -> Result<(), VolumeError> {
         Some((_, wal)) if Kind::of(wal) == Some(Kind::Wal) && others.iter().all(|(_, other)| other != wal) => {
             delete(wal)?;
             // If the folder returned after a power cut, and its link did not, it would count as the WAL of a lost volume.
-            let volume = wal.parent().filter(|volume| volume.exists());
+            let volume = wal.parent().filter(|volume| may_exist(volume));
             volume.map_or(Ok(()), |volume| sync_folder(volume).map_err(VolumeError::file("sync", volume)))
         }
         _ => Ok(()),

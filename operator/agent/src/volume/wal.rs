@@ -106,7 +106,7 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::volume::{aside::find_kept_folder, folders::is_without_wal, wal_dir::list};
+    use crate::volume::{aside::find_kept_folder, folders::is_without_wal, folders::list_names};
 
     const SEGMENT: &str = "000000010000000000000001";
 
@@ -138,8 +138,8 @@ mod tests {
         for _ in 0..2 {
             place_wal(&layout).unwrap();
             assert_eq!(read(&layout.pgdata), "first");
-            assert_eq!(list(&root.path().join("wal")), ["lost+found", "pg_wal-1"]);
-            assert_eq!(list(&layout.pgdata), ["pg_wal"]);
+            assert_eq!(list_names(&root.path().join("wal")).unwrap(), ["lost+found", "pg_wal-1"]);
+            assert_eq!(list_names(&layout.pgdata).unwrap(), ["pg_wal"]);
         }
         assert!(!is_without_wal(&layout.pgdata));
         fs::remove_dir_all(root.path().join("wal")).unwrap();
@@ -191,7 +191,7 @@ mod tests {
         copy_unfinished(&layout.pgdata.join("pg_wal"), &wal.join("pg_wal-1"), &wal).unwrap();
         assert_eq!(find_kept_folder(&layout, None).unwrap(), None);
         place_wal(&layout).unwrap();
-        assert_eq!(list(&wal), ["lost+found", "pg_wal-1"]);
+        assert_eq!(list_names(&wal).unwrap(), ["lost+found", "pg_wal-1"]);
         assert_eq!(read(&layout.pgdata), "first");
         fs::remove_file(layout.pgdata.join("pg_wal")).unwrap();
         make_wal(&layout, "again");
@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(read(&layout.pgdata), "again");
         fs::create_dir(Kind::MovedWal.within(&layout.pgdata)).unwrap();
         place_wal(&layout).unwrap();
-        assert_eq!((read(&layout.pgdata).as_str(), list(&layout.pgdata).len()), ("again", 1));
+        assert_eq!((read(&layout.pgdata).as_str(), list_names(&layout.pgdata).unwrap().len()), ("again", 1));
     }
 
     #[test]

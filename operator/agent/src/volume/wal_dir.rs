@@ -11,16 +11,16 @@ use pgherd_core::postgres::{
     timeline::{TimelineHistory, TimelineId},
 };
 
-use crate::volume::local_state::write_durably;
+use crate::volume::{folders::list_names, local_state::write_durably};
 
 /// The timeline of the WAL just before `lsn`: the highest one of which pg_wal holds that very segment. PostgreSQL names
 /// recycled segments ahead of the position, never at it, so a name at the position was written.
 #[must_use]
 pub fn timeline_at(pgdata: &Path, lsn: Lsn, segment_bytes: u64) -> Option<TimelineId> {
     let wanted = segment_of(lsn, segment_bytes)?;
-    let entries = fs::read_dir(pgdata.join("pg_wal")).ok()?;
-    let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-    names
+    list_names(&pgdata.join("pg_wal"))
+        .ok()?
+        .into_iter()
         .filter_map(|name| parse_segment_name(&name, segment_bytes))
         .filter(|(_, segment)| *segment == wanted)
         .map(|(timeline, _)| timeline)
@@ -38,7 +38,7 @@ pub fn parse_segment_name(name: &str, segment_bytes: u64) -> Option<(TimelineId,
     Segment::parse(name, segment_bytes).map(|segment| (segment.timeline, segment.number))
 }
 
-/// How long this server's WAL segments are, by the longest that there is; None where there is none.
+/// How long this server's WAL segments are, by the longest that there is; None if there is none, or if the folder can't be read.
 #[must_use]
 pub fn observe_segment_bytes(pgdata: &Path) -> Option<u64> {
     observe_segment_bytes_in(&pgdata.join("pg_wal"))
@@ -47,17 +47,8 @@ pub fn observe_segment_bytes(pgdata: &Path) -> Option<u64> {
 /// The same for a folder of WAL.
 #[must_use]
 pub fn observe_segment_bytes_in(pg_wal: &Path) -> Option<u64> {
-    let segments = list(pg_wal).into_iter().filter(|name| is_segment_name(name));
+    let segments = list_names(pg_wal).ok()?.into_iter().filter(|name| is_segment_name(name));
     segments.filter_map(|name| Some(fs::metadata(pg_wal.join(name)).ok()?.len())).max()
-}
-
-/// The names in a folder, sorted; none where it can't be read.
-#[must_use]
-pub fn list(folder: &Path) -> Vec<String> {
-    let Ok(entries) = fs::read_dir(folder) else { return Vec::new() };
-    let mut names: Vec<String> = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect();
-    names.sort();
-    names
 }
 
 /// The history of a timeline from its file in pg_wal; for timeline 1, and where the file is not there, a root.
@@ -92,7 +83,7 @@ pub fn is_diverged(mine: &TimelineHistory, lsn: Lsn, theirs: &TimelineHistory) -
 /// # Errors
 /// A file can't be read, written or removed.
 pub fn cut_left_timelines(pg_wal: &Path, history: &TimelineHistory) -> io::Result<()> {
-    for name in list(pg_wal).into_iter().filter(|name| is_segment_name(name)) {
+    for name in list_names(pg_wal).map_err(io::Error::other)?.into_iter().filter(|name| is_segment_name(name)) {
         let path = pg_wal.join(&name);
         let segment_bytes = fs::metadata(&path)?.len().max(1);
         let goes_on = Segment::parse(&name, segment_bytes).is_some_and(|segment| {

@@ -4,7 +4,11 @@ use std::{fs, os::unix::fs::FileExt, path::Path};
 
 use pgherd_core::postgres::{lsn::Lsn, segment::Segment, timeline::TimelineId};
 
-use super::wal_dir::{is_segment_name, list, observe_segment_bytes_in, parse_segment_name};
+use super::{
+    VolumeError,
+    folders::list_names,
+    wal_dir::{is_segment_name, observe_segment_bytes_in, parse_segment_name},
+};
 
 const PAGE_BYTES: usize = 8_192;
 const SMALLEST_SEGMENT_BYTES: u64 = 1 << 20;
@@ -38,7 +42,7 @@ pub fn observe_newest_wal_in(folder: &Path) -> Option<NewestWal> {
 /// The same if the size of a segment is known. The files don't tell it if all of them are truncated.
 #[must_use]
 pub fn observe_newest_of_size(folder: &Path, segment_bytes: u64) -> Option<NewestWal> {
-    for name in list(folder).iter().rev() {
+    for name in list_names(folder).ok()?.iter().rev() {
         let Some((timeline, number)) = parse_segment_name(name, segment_bytes) else { continue };
         let (bytes, start) = (fs::read(folder.join(name)).ok()?, number.checked_mul(segment_bytes)?);
         if let Some(end) = find_end(&bytes, start) {
@@ -50,11 +54,10 @@ pub fn observe_newest_of_size(folder: &Path, segment_bytes: u64) -> Option<Newes
 }
 
 /// Whether a segment in this folder is truncated. PostgreSQL gives a file the name of a segment only once it has its full size.
-#[must_use]
-pub fn has_truncated_segment(folder: &Path) -> bool {
-    let names = list(folder).into_iter().filter(|name| is_segment_name(name));
+pub fn has_truncated_segment(folder: &Path) -> Result<bool, VolumeError> {
+    let names = list_names(folder)?.into_iter().filter(|name| is_segment_name(name));
     let sizes: Vec<u64> = names.filter_map(|name| Some(fs::metadata(folder.join(name)).ok()?.len())).collect();
-    sizes.iter().any(|size| !size.is_power_of_two() || *size < SMALLEST_SEGMENT_BYTES || *size != sizes[0])
+    Ok(sizes.iter().any(|size| !size.is_power_of_two() || *size < SMALLEST_SEGMENT_BYTES || *size != sizes[0]))
 }
 
 /// Whether PostgreSQL has renamed this file for later use, and has not written to it since.

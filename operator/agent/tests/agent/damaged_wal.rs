@@ -3,7 +3,8 @@
 use std::{ffi::OsStr, fs::File, path::PathBuf};
 
 use pgherd_agent::{
-    archive::shared::own_location, lease::store::MemoryRegister, postgres::binaries::Binaries, volume::wal_dir::list,
+    archive::shared::own_location, lease::store::MemoryRegister, postgres::binaries::Binaries,
+    volume::folders::list_names,
 };
 use pgherd_backup::wal::is_archived;
 use pgherd_core::{
@@ -53,7 +54,8 @@ async fn rejoin_with_damage(cluster: &Cluster, statements: &[&str], keeps_part: 
     let first = cluster.start("c-0", "uid-0");
     let is_back = |status: &InstanceStatus| streams(status) && status.term == Term(2) && !has_aside(&first);
     let tail = wait_for(&first, "following", is_back).await.divergent.expect("a report");
-    let kept = list(&first.agent.layout.volume).iter().filter(|name| name.starts_with("pgdata.")).count();
+    let kept =
+        list_names(&first.agent.layout.volume).unwrap().iter().filter(|name| name.starts_with("pgdata.")).count();
     if let Some(location) = own_location(&first.agent).filter(|_| tail.is_archived) {
         let store = pgherd_backup::store::ObjectStore::connect(&location.store).await.unwrap();
         let name = pgherd_backup::wal::segment_name(tail.timeline, tail.from_lsn, 16 << 20);
@@ -135,7 +137,7 @@ async fn rejoin_with_zeroed_segment(is_fork_in_segment: bool) {
     }
     let end = written(&first).await;
     wait_for(&second, "up to date", |status| status.replayed_lsn >= end).await;
-    wait_report(&second, Term(2).into()).await;
+    let sealed = wait_report(&second, Term(2).into()).await;
     wait_write(&first, "DELETE FROM public.rows WHERE id <= 40").await;
     assert_eq!(first.count_rows().await, 60);
     // These rows push every other page out of the small cache.
@@ -149,8 +151,10 @@ async fn rejoin_with_zeroed_segment(is_fork_in_segment: bool) {
     wait_until("the Lease knows that WAL", async || marked() >= Some(end)).await;
     first.lose_power().await;
     File::create(segment).unwrap().set_len(16 << 20).unwrap();
-    cluster.register.edit(|register| register.released = true);
-    wait_primary(&cluster, &[&second]).await.unwrap();
+    let last = cluster.register.view().position.mark.filter(|_| !is_fork_in_segment).unwrap_or_default();
+    cluster.register.edit(|register| register.mark = Some(last.after_claim(Term(2), &sealed.content())));
+    claim(&cluster, &second, &[], 2, 0).await;
+    wait_write(&second, "CREATE TABLE public.later ()").await;
 
     let first = cluster.start("c-0", "uid-0");
     let is_back = |status: &InstanceStatus| streams(status) && status.term == Term(2) && !has_aside(&first);

@@ -227,7 +227,8 @@ async fn a_copy_keeps_no_partial_segment_of_its_source_for_the_archive() {
     // Nothing gets archived, so a file that waits for the archive stays.
     cluster.config.store = Some(minio.config.clone());
     let copy = bring_up(&cluster, 1).await.pop().unwrap();
-    let files = pgherd_agent::volume::wal_dir::list(&copy.agent.layout.pgdata.join("pg_wal/archive_status"));
+    let files =
+        pgherd_agent::volume::folders::list_names(&copy.agent.layout.pgdata.join("pg_wal/archive_status")).unwrap();
     copy.terminate().await;
     let has = |ending: &str| files.iter().any(|file| file.ends_with(ending));
     assert!(has(".history.ready") && !has(".partial.ready"), "{files:?}");

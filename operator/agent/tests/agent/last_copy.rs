@@ -6,7 +6,7 @@ use std::{
 };
 
 use pgherd_agent::{
-    archive::shared::own_location, lease::store::MemoryRegister, steps::rebuild::rebuild, volume::wal_dir::list,
+    archive::shared::own_location, lease::store::MemoryRegister, steps::rebuild::rebuild, volume::folders::list_names,
 };
 use pgherd_backup::wal::{is_archived, missing_segments};
 use pgherd_core::{
@@ -76,7 +76,7 @@ async fn wait_following(instance: &Instance, term: u64) -> InstanceStatus {
 
 fn list_folders(instance: &Instance, prefix: &str) -> Vec<PathBuf> {
     let volume: &Path = &instance.agent.layout.volume;
-    list(volume).iter().filter(|name| name.starts_with(prefix)).map(|name| volume.join(name)).collect()
+    list_names(volume).unwrap().iter().filter(|name| name.starts_with(prefix)).map(|name| volume.join(name)).collect()
 }
 
 fn dismiss(instance: &Instance, tail: &DivergentTail) {
@@ -140,7 +140,7 @@ async fn a_later_failover_leaves_the_copy_of_earlier_lost_commits_alone() {
         session(&first, "app").await.execute(ROW).await.unwrap();
         fail_over(&cluster, &first, &second, term).await;
         tails.push(wait_following(&first, term).await.divergent.unwrap());
-        copies.push(list(&first.agent.layout.volume.join("divergent-wal")));
+        copies.push(list_names(&first.agent.layout.volume.join("divergent-wal")).unwrap());
         wait_report(&first, Term(term + 1).into()).await;
         fail_over(&cluster, &second, &first, term + 1).await;
         wait_following(&second, term + 1).await;
@@ -175,7 +175,7 @@ async fn a_rebuild_of_a_former_primary_saves_the_commits_that_the_primary_lacks(
 
     let tail = wait_following(&first, 3).await.divergent.expect("a report of the commit");
     assert!(tail.lost.is_some_and(|lost| lost.last_commit.is_some()));
-    assert!(!list(&first.agent.layout.volume.join("divergent-wal")).is_empty());
+    assert!(!list_names(&first.agent.layout.volume.join("divergent-wal")).unwrap().is_empty());
     first.terminate().await;
     second.terminate().await;
 }

@@ -1,6 +1,6 @@
 //! Agents with the real PostgreSQL of this machine: one file per behaviour, in one program, so that it is linked once and tests that
 //! wait run beside each other.
-#![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, reason = "a test")]
+#![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, clippy::disallowed_methods, reason = "a test")]
 
 mod admission;
 mod archive_ahead;

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use pgherd_agent::{
     archive::{shared::own_location, window::check_backups},
     lease::store::{MemoryRegister, RegisterStore},
-    volume::wal_dir,
+    volume::folders,
 };
 use pgherd_backup::prune::{PruneOptions, plan_prune};
 use pgherd_core::{
@@ -105,7 +105,7 @@ async fn a_data_volume_that_went_back_without_its_wal_volume_replays_the_archive
     fs::create_dir(cluster.layout("c-0").volume.with_file_name("wal")).unwrap();
     let primary = start_with_snapshot(&cluster).await;
     let layout = cluster.layout("c-0");
-    let list_wal = || wal_dir::list(&layout.pgdata.join("pg_wal"));
+    let list_wal = || folders::list_names(&layout.pgdata.join("pg_wal")).unwrap();
     let needed = session(&primary, "postgres").await.query("SELECT pg_walfile_name(pg_current_wal_lsn())", &[]).await;
     let needed: String = needed.unwrap()[0].get(0);
     for round in 0.. {

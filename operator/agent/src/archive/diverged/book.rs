@@ -19,7 +19,7 @@ use crate::{
     },
     volume::{
         VolumeError,
-        folders::Kind,
+        folders::{Kind, may_exist},
         removal::{Proof, remove},
         stored::{Stored, write_record},
     },
@@ -151,7 +151,7 @@ fn read(layout: &Layout) -> Result<Vec<TailRecord>, VolumeError> {
     };
     // An agent up to 0.7.0 copied a tail that the store did not get to this folder.
     let is_older = newest.source.is_none() && newest.report.custody.is_none() && newest.report.kept_at.is_none();
-    if is_older && newest.report.lost.is_some() && Kind::DivergentWal.within(&layout.volume).exists() {
+    if is_older && newest.report.lost.is_some() && may_exist(&Kind::DivergentWal.within(&layout.volume)) {
         newest.report.custody = Some(Custody::Copy { folder: Kind::DivergentWal.name().to_owned() });
     }
     earlier.push(newest);

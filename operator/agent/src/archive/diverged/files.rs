@@ -19,6 +19,8 @@ use crate::{
         archive::tails::{FoundEnd, Tail, TailStorage, TailUpload},
     },
     volume::{
+        VolumeError,
+        folders::surely_exists,
         local_state::sync_folder,
         observe_room,
         wal_dir::{observe_history, observe_segment_bytes_in},
@@ -35,7 +37,7 @@ pub struct TailFiles;
 
 #[async_trait]
 impl TailStorage for TailFiles {
-    fn is_truncated(&self, directory: &Path) -> bool {
+    fn is_truncated(&self, directory: &Path) -> Result<bool, VolumeError> {
         has_truncated_segment(&directory.join("pg_wal"))
     }
 
@@ -53,7 +55,8 @@ impl TailStorage for TailFiles {
                 .as_ref()
                 .is_none_or(|it| it.checkpoint < end && it.lsn.0 <= end.0.next_multiple_of(segment_bytes.max(1)))
         };
-        let whole = readable.filter(|(end, _)| has_all(*end) && !self.is_truncated(directory));
+        let is_truncated = self.is_truncated(directory).ok()?;
+        let whole = readable.filter(|(end, _)| has_all(*end) && !is_truncated);
         let (lsn, timeline) = whole.or(readable.max(known))?;
         let own = OwnEnd { history: observe_history(directory, timeline), lsn, known_to: lsn, segment_bytes };
         let readable = readable.map_or(Lsn::ZERO, |(end, _)| end);
@@ -103,7 +106,7 @@ impl TailStorage for TailFiles {
 /// The tail's segments that are in the folder, and the number of those that a recovery needs and that are not there.
 fn observe_files(wal: &Path, tail: &Tail) -> (Vec<WalFile>, usize) {
     let (present, absent): (Vec<_>, Vec<_>) =
-        name_tail(wal, &tail.own_end(), tail.fork).into_iter().partition(|segment| segment.file.path.exists());
+        name_tail(wal, &tail.own_end(), tail.fork).into_iter().partition(|segment| surely_exists(&segment.file.path));
     let missing = absent.iter().filter(|segment| segment.is_replayed).count();
     (present.into_iter().map(|segment| segment.file).collect(), missing)
 }

@@ -16,7 +16,9 @@ use crate::{
     base::causes::describe_chain,
     postgres::{control::needed_wal::observe_oldest_needed, process::ProcessState},
     state::agent::Agent,
-    volume::{local_state::LocalState, removal::remove_segments, validate_room, wal_dir::observe_history},
+    volume::{
+        folders::may_exist, local_state::LocalState, removal::remove_segments, validate_room, wal_dir::observe_history,
+    },
 };
 
 /// Does nothing while there is room, or a server runs.
@@ -53,7 +55,7 @@ pub(super) async fn make_room(agent: &Agent) -> Result<(), String> {
 }
 
 async fn is_stopped(agent: &Agent) -> bool {
-    agent.server.postgres.state().await != ProcessState::Running && !agent.layout.building_marker().exists()
+    agent.server.postgres.state().await != ProcessState::Running && !may_exist(&agent.layout.building_marker())
 }
 
 /// The position up to which the archive may get this WAL, and in whose name it is written.

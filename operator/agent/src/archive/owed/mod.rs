@@ -107,7 +107,7 @@ pub async fn keep_received(agent: &Agent) {
     let (Some(history), Some(sample)) = (agent.board.status().history, agent.server.last_sample()) else { return };
     let round = Round::new(agent, history, sample.replayed, sample.segment_bytes).doubting(Lsn::ZERO..ALL_WAL);
     let layout = agent.layout.clone();
-    let keep = move || kept::keep_quickly(&layout, &round.name_uploads(&layout));
+    let keep = move || kept::keep_quickly(&layout, &round.name_uploads(&layout)?);
     if let Ok(Err(error)) = file_work::run(keep).await {
         tracing::warn!(error = %describe_chain(&error), "failed to keep the received WAL for the archive");
     }

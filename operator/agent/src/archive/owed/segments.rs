@@ -20,7 +20,13 @@ use crate::{
     },
     base::{causes::describe_chain, layout::Layout},
     state::agent::Agent,
-    volume::{inherited::read_text, removal::SpareSegment, wal_dir::list, wal_scan::is_recycled},
+    volume::{
+        VolumeError,
+        folders::{list_names, may_exist},
+        inherited::read_text,
+        removal::SpareSegment,
+        wal_scan::is_recycled,
+    },
 };
 
 /// The archive is checked anew before each batch of so many segments. A full instance uploads only one batch before it deletes any: it
@@ -54,14 +60,14 @@ impl Round {
     }
 
     /// The names of the segments that do not stay as they are, oldest first.
-    fn decide(&self, layout: &Layout) -> Vec<(String, Handling)> {
+    fn decide(&self, layout: &Layout) -> Result<Vec<(String, Handling)>, VolumeError> {
         let (pg_wal, is_full) = (layout.pgdata.join("pg_wal"), self.situation.needed_from.is_some());
         let mut all = BTreeMap::<String, (bool, Option<InPgWal>)>::new();
-        all.extend(list(&pg_wal).into_iter().map(|name| (name, (false, Some(InPgWal::Unmarked)))));
-        for name in kept::observe_ready(&pg_wal) {
+        all.extend(list_names(&pg_wal)?.into_iter().map(|name| (name, (false, Some(InPgWal::Unmarked)))));
+        for name in kept::observe_ready(&pg_wal)? {
             all.entry(name).and_modify(|(_, in_pg_wal)| *in_pg_wal = Some(InPgWal::Ready));
         }
-        for name in kept::observe(layout) {
+        for name in kept::observe(layout)? {
             all.entry(name).or_default().0 = true;
         }
         let decide = |(name, (is_kept, in_pg_wal)): (String, _)| {
@@ -70,15 +76,12 @@ impl Round {
             let in_pg_wal = if is_unused { Some(InPgWal::Recycled) } else { in_pg_wal };
             Some((name, decide_handling(&self.situation, Held { segment, is_kept, in_pg_wal })))
         };
-        all.into_iter().filter_map(decide).filter(|(_, handling)| *handling != Handling::Stay).collect()
+        Ok(all.into_iter().filter_map(decide).filter(|(_, handling)| *handling != Handling::Stay).collect())
     }
 
-    pub(super) fn name_uploads(&self, layout: &Layout) -> Vec<String> {
-        self.decide(layout)
-            .into_iter()
-            .filter(|(_, handling)| *handling == Handling::Upload)
-            .map(|(name, _)| name)
-            .collect()
+    pub(super) fn name_uploads(&self, layout: &Layout) -> Result<Vec<String>, VolumeError> {
+        let uploads = self.decide(layout)?.into_iter().filter(|(_, handling)| *handling == Handling::Upload);
+        Ok(uploads.map(|(name, _)| name).collect())
     }
 
     pub(super) async fn run(&self, agent: &Agent) -> Result<(), String> {
@@ -88,7 +91,7 @@ impl Round {
     /// Adds each segment that may be deleted now to `spare`, also if a later one fails.
     pub(super) async fn run_noting(&self, agent: &Agent, spare: &mut Vec<SpareSegment>) -> Result<(), String> {
         let mut uploads = Vec::new();
-        for (name, handling) in self.decide(&agent.layout) {
+        for (name, handling) in self.decide(&agent.layout).map_err(|error| describe_chain(&error))? {
             match handling {
                 Handling::Upload | Handling::UploadAndDelete => uploads.push((name, handling)),
                 Handling::Forget => kept::forget(&agent.layout, &name).map_err(|error| describe_chain(&error))?,
@@ -128,7 +131,7 @@ impl Round {
         let Situation { history, upto, .. } = &self.situation;
         let file = locate(&agent.layout, &format!("{}.history", history.timeline));
         let is_reached = history.ancestors.last().is_some_and(|entry| entry.switch_lsn < *upto);
-        Vec::from_iter((is_reached && file.path.exists()).then_some(file))
+        Vec::from_iter((is_reached && may_exist(&file.path)).then_some(file))
     }
 }
 
@@ -153,7 +156,7 @@ fn release(layout: &Layout, file: &WalFile, outcome: Result<PushOutcome, WalErro
         Err(error @ WalError::Foreign { .. }) if is_kept => {
             tracing::error!(error = %describe_chain(&error), "WAL that was kept for the archive is damaged");
         }
-        Err(error @ WalError::File { .. }) if !file.path.exists() => {
+        Err(error @ WalError::File { .. }) if !may_exist(&file.path) => {
             tracing::error!(file = name, error = %describe_chain(&error), "WAL was removed before it was archived");
             return Ok(());
         }
@@ -193,7 +196,7 @@ mod tests {
                 needed_from: None,
             };
             let round = Round { situation, author: Author::Running, segment_bytes: 16 << 20 };
-            assert_eq!(round.name_uploads(&layout), uploaded);
+            assert_eq!(round.name_uploads(&layout).unwrap(), uploaded);
         }
     }
 }

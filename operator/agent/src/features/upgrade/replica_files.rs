@@ -13,7 +13,7 @@ use pgherd_backup::os::FileSystem;
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 use serde::{Deserialize, Serialize};
 
-use crate::volume::upgrade::CONTROL;
+use crate::volume::{folders::surely_exists, upgrade::CONTROL};
 
 /// In the upgraded data directory.
 pub const ARCHIVE: &str = "pgherd.upgraded.tar.zst";
@@ -184,7 +184,7 @@ fn is_free_space_map(path: &Path) -> bool {
 fn may_lack(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let relation = name.split(['_', '.']).next().unwrap_or_default();
-    is_free_space_map(path) || name.ends_with("_vm") || path.with_file_name(format!("{relation}_init")).exists()
+    is_free_space_map(path) || name.ends_with("_vm") || surely_exists(&path.with_file_name(format!("{relation}_init")))
 }
 
 #[cfg(test)]

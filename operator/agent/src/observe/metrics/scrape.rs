@@ -15,7 +15,7 @@ use super::{
     server,
     text::{Exposition, Figure},
 };
-use crate::{postgres::config::Role, state::agent::Agent};
+use crate::{postgres::config::Role, state::agent::Agent, volume::folders::may_exist};
 
 /// An answer of just now serves once more: nobody keeps PostgreSQL busy by asking over and over.
 const FRESH: Duration = Duration::from_secs(1);
@@ -98,7 +98,7 @@ impl Scraper {
         // A copy that is still being made has data that its scripts are yet to mask.
         if monitoring.queries.is_empty()
             || sample.lockout.is_some()
-            || (self.agent.layout.building_marker().exists()
+            || (may_exist(&self.agent.layout.building_marker())
                 && self.agent.server.role() != Some(Role::Following { admits_clients: true }))
             || matches!(self.agent.server.role(), Some(Role::Standby { upstream: None, .. }))
         {

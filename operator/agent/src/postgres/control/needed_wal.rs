@@ -7,7 +7,7 @@ use pgherd_core::{agent_api::InstanceConfig, postgres::lsn::Lsn};
 use super::observe_control;
 use crate::{
     postgres::{binaries::Binaries, error::PostgresError},
-    volume::wal_dir::list,
+    volume::folders::{exists, list_names},
 };
 
 /// Where `ReplicationSlotPersistentData` has `database` and `restart_lsn` in a slot's file `state`.
@@ -21,7 +21,7 @@ const SLOT_RESTART_AT: usize = 96;
 /// [`PostgresError`] if one of them is unknown.
 pub async fn observe_oldest_needed(pgdata: &Path, config: &InstanceConfig) -> Result<Lsn, PostgresError> {
     // With this file, the recovery begins at a checkpoint that pg_control does not name.
-    if pgdata.join("backup_label").exists() {
+    if exists(&pgdata.join("backup_label"))? {
         return Ok(Lsn::ZERO);
     }
     let redo = observe_control(&Binaries::observe()?, pgdata).await?.redo;
@@ -31,7 +31,7 @@ pub async fn observe_oldest_needed(pgdata: &Path, config: &InstanceConfig) -> Re
         of_slots.map_err(|source| PostgresError::Files { action: "read the slots in", path: slots, source })?;
     let summarizes =
         config.parameters.iter().any(|(name, value)| name.eq_ignore_ascii_case("summarize_wal") && !is_off(value));
-    let summarized = find_summarized_end(&list(&pgdata.join("pg_wal/summaries"))).filter(|_| summarizes);
+    let summarized = find_summarized_end(&list_names(&pgdata.join("pg_wal/summaries"))?).filter(|_| summarizes);
     Ok(of_slots.into_iter().chain(summarized).fold(redo, Lsn::min))
 }
 

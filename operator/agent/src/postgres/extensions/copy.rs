@@ -11,6 +11,7 @@ use std::{
 use pgherd_core::agent_api::paths;
 
 use super::{ExtensionError, ImageFiles, remove_stale_folder, report};
+use crate::volume::folders::surely_exists;
 
 /// Copies the files of the image that this program runs in.
 #[must_use]
@@ -33,7 +34,7 @@ fn copy_image(image: &Path, root: &Path, name: &str, system_libraries: &[String]
     remove_stale_folder(&target).map_err(ExtensionError::file("remove", &target))?;
     for folder in ["lib", "share"].into_iter().chain(system_libraries.iter().map(String::as_str)) {
         let (from, to) = (image.join(folder), target.join(folder));
-        if from.is_dir() && !to.exists() {
+        if from.is_dir() && !surely_exists(&to) {
             copy_folder(&from, &to).map_err(ExtensionError::file("copy", &from))?;
         }
     }

@@ -11,7 +11,7 @@ use pgherd_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{postgres::branch::OwnEnd, state::agent::Agent};
+use crate::{postgres::branch::OwnEnd, state::agent::Agent, volume::VolumeError};
 
 /// The WAL of one data directory from where it leaves the served history to its end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +79,7 @@ pub struct TailUpload {
 #[async_trait]
 pub trait TailStorage: Send + Sync {
     /// Whether a file of this data directory's WAL is truncated. PostgreSQL would take that for the end of the WAL.
-    fn is_truncated(&self, directory: &Path) -> bool;
+    fn is_truncated(&self, directory: &Path) -> Result<bool, VolumeError>;
     /// None if neither the WAL nor `pg_control` of this data directory can be read.
     async fn observe_end(&self, directory: &Path) -> Option<FoundEnd>;
     /// None only if it is proven that no client relies on a commit of the tail, or that a user has ordered their loss.

@@ -34,7 +34,7 @@ use crate::{
         in_place, origin,
         subscriptions::render_disabled,
     },
-    volume::{validate_room, wal_dir::list},
+    volume::{folders::list_for_cleanup, validate_room},
 };
 
 /// Makes a copy of another cluster's data or, if the register orders that, restores this cluster in place.
@@ -202,7 +202,7 @@ fn name_target(target: &RecoveryTarget) -> String {
 pub(super) fn forget_partial(pg_wal: &Path) {
     for folder in [pg_wal.join("archive_status"), pg_wal.to_owned()] {
         let partial = |file: &String| file.ends_with(".partial") || file.ends_with(".partial.ready");
-        for file in list(&folder).into_iter().filter(partial) {
+        for file in list_for_cleanup(&folder).into_iter().filter(partial) {
             if let Err(error) = fs::remove_file(folder.join(&file)) {
                 tracing::warn!(file, error = %error, "failed to remove a file that the recovery left");
             }
@@ -225,7 +225,7 @@ mod tests {
             fs::write(status.join(format!("{file}.ready")), "").unwrap();
         }
         forget_partial(root.path());
-        let mut left = list(&status);
+        let mut left = list_for_cleanup(&status);
         left.sort();
         assert_eq!(left, ["00000001000000000000000A.ready", "00000002.history.ready"]);
         assert!(!root.path().join("00000001000000000000000A.partial").exists());

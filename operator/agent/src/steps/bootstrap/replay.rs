@@ -26,7 +26,7 @@ use crate::{
         download::discard,
         subscriptions::{disable_subscriptions, warn_of_subscriptions},
     },
-    volume::{marker, wal_dir::parse_segment_name},
+    volume::{folders::surely_exists, marker, wal_dir::parse_segment_name},
 };
 
 /// A server that keeps ending is given up after this many starts in a row that got no further than an earlier one.
@@ -103,7 +103,7 @@ impl Replay<'_> {
         while let Err(error) = self.await_end().await {
             // PostgreSQL deletes this file before it records the new timeline. A start in between would be a crash recovery, which passes the
             // target and stays on the old timeline. Only a new copy of the backup helps then.
-            let has_ended = !agent.layout.pgdata.join("recovery.signal").exists();
+            let has_ended = !surely_exists(&agent.layout.pgdata.join("recovery.signal"));
             // The agent has waited for the store already. The data stays for the next attempt.
             if has_ended || agent.archive.deliveries.observe().has_store_failed {
                 return Err(error);

@@ -8,7 +8,7 @@ use pgherd_core::{agent_api::Demand, postgres::timeline::TimelineId};
 
 use crate::{
     state::error::StepError,
-    volume::{inherited::read_text, local_state::write_durably, wal_dir::list},
+    volume::{folders::list_names, inherited::read_text, local_state::write_durably},
 };
 
 /// Begins the line that names a demand. To PostgreSQL it is a comment.
@@ -41,7 +41,7 @@ pub(super) fn remove_histories_above(pgdata: &Path, followed: TimelineId) -> Res
     let is_above =
         |name: &String| matches!(WalName::parse(name), Ok(WalName::History(timeline)) if timeline > followed);
     let removed: io::Result<()> =
-        list(&path).into_iter().filter(is_above).try_for_each(|name| fs::remove_file(path.join(name)));
+        list_names(&path)?.into_iter().filter(is_above).try_for_each(|name| fs::remove_file(path.join(name)));
     removed.map_err(|source| StepError::Files { action: "remove timeline histories from", path, source })
 }
 
@@ -59,20 +59,21 @@ pub(super) fn note_promotion(pgdata: &Path, timeline: TimelineId, demand: &Deman
 }
 
 /// The origin of this data, if a promotion gave it that origin. A restored copy of promoted data has a later one.
-pub(super) fn find_promoted_origin(pgdata: &Path) -> Option<String> {
-    let pg_wal = pgdata.join("pg_wal");
-    let histories = list(&pg_wal).into_iter().rev().filter(|name| name.ends_with(".history"));
-    let text = histories.map(|name| read_text(&pg_wal.join(name))).find(|text| find_origin(text).is_some())?;
-    let of_promotion = text.rsplit_once(PROMOTION)?.1.lines().find_map(find_origin)?;
-    (find_origin(&text) == Some(of_promotion)).then(|| of_promotion.to_owned())
+pub(super) fn find_promoted_origin(pgdata: &Path) -> Result<Option<String>, StepError> {
+    let Some(text) = read_newest_first(pgdata)?.find(|text| find_origin(text).is_some()) else { return Ok(None) };
+    let of_promotion = text.rsplit_once(PROMOTION).and_then(|(_, later)| later.lines().find_map(find_origin));
+    Ok(of_promotion.filter(|origin| find_origin(&text) == Some(origin)).map(str::to_owned))
 }
 
 /// The last standby in this data's history was promoted by this very demand.
-pub(super) fn was_promoted_by(pgdata: &Path, demand: &Demand) -> bool {
+pub(super) fn was_promoted_by(pgdata: &Path, demand: &Demand) -> Result<bool, StepError> {
+    let find_last = |text: String| text.lines().rev().find_map(|line| line.strip_prefix(PROMOTION).map(str::to_owned));
+    Ok(read_newest_first(pgdata)?.find_map(find_last) == Some(demand.to_string()))
+}
+
+/// The texts of the history files in pg_wal.
+fn read_newest_first(pgdata: &Path) -> Result<impl Iterator<Item = String>, StepError> {
     let pg_wal = pgdata.join("pg_wal");
-    let mut histories = list(&pg_wal).into_iter().rev().filter(|name| name.ends_with(".history"));
-    let last = histories.find_map(|name| {
-        read_text(&pg_wal.join(name)).lines().rev().find_map(|line| line.strip_prefix(PROMOTION).map(str::to_owned))
-    });
-    last == Some(demand.to_string())
+    let names = list_names(&pg_wal)?.into_iter().rev().filter(|name| name.ends_with(".history"));
+    Ok(names.map(move |name| read_text(&pg_wal.join(name))))
 }

@@ -26,14 +26,14 @@ use crate::{
 };
 
 /// What the configuration asks of this instance. Shows that in the status, unless the instance has followed data, which shows itself.
-pub fn observe_order(agent: &Agent, data: &DataView) -> Option<StandbyOrder> {
+pub fn observe_order(agent: &Agent, data: &DataView) -> Result<Option<StandbyOrder>, StepError> {
     let config = agent.config();
     let (order, stage) = match config.standby.as_ref().map(|standby| &standby.promote) {
         None => (None, None),
         Some(None) => (Some(StandbyOrder::Follow), Some(FollowerStage::Empty)),
         // The manifest of a promoted standby was applied again over its volumes.
         Some(Some(demand))
-            if matches!(data, DataView::Ready { .. }) && was_promoted_by(&agent.layout.pgdata, demand) =>
+            if matches!(data, DataView::Ready { .. }) && was_promoted_by(&agent.layout.pgdata, demand)? =>
         {
             (None, Some(FollowerStage::Promoted))
         }
@@ -47,7 +47,7 @@ pub fn observe_order(agent: &Agent, data: &DataView) -> Option<StandbyOrder> {
             status.follower = stage.map(|stage| FollowerStatus { stage, trouble, ..FollowerStatus::default() });
         });
     }
-    order
+    Ok(order)
 }
 
 /// What `promote` demands, if it is set.

@@ -15,7 +15,7 @@ use crate::{
 
 /// Fails for promoted data, unless the manifest is a new one or the source descends from this data.
 pub(super) async fn refuse_promoted(agent: &Agent, system_id: &str) -> Result<(), StepError> {
-    let Some(origin) = find_promoted_origin(&agent.layout.pgdata) else { return Ok(()) };
+    let Some(origin) = find_promoted_origin(&agent.layout.pgdata)? else { return Ok(()) };
     let source = locate_source(agent, Some(system_id))?.cluster;
     let doubt = match has_new_archive(agent, system_id).await {
         true => None,

@@ -14,6 +14,7 @@ use crate::{
     base::{clock::Boottime, file_work::remove_stale, layout::Layout},
     lease::holding::Succession,
     state::{agent::Agent, error::StepError},
+    volume::folders::may_exist,
 };
 
 /// The message in the status.
@@ -38,7 +39,7 @@ pub fn forget_leading(layout: &Layout) -> Result<(), StepError> {
 /// Some node may still lead `-rw` to this pod.
 #[must_use]
 pub fn may_be_routed_to(agent: &Agent) -> bool {
-    find_refusal_end(agent).is_none_or(|end| Boottime::now() < end) && mark(&agent.layout).exists()
+    find_refusal_end(agent).is_none_or(|end| Boottime::now() < end) && may_exist(&mark(&agent.layout))
 }
 
 /// From when on all nodes know of the successor. None until that successor serves.

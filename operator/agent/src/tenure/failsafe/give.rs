@@ -17,7 +17,10 @@ use crate::{
     lease::promise_book::{MAX_PROMISE_MS, PromiseError},
     postgres::config::Role,
     state::agent::Agent,
-    volume::local_state::{LocalState, LocalStateError},
+    volume::{
+        folders::surely_exists,
+        local_state::{LocalState, LocalStateError},
+    },
 };
 
 /// An API server that takes longer counts as unreachable. The asker must get the answer before its own timeout.
@@ -70,7 +73,7 @@ async fn could_take_over(agent: &Agent) -> bool {
 /// From disk: right after a start the status does not know yet what was promised. While PGDATA is being filled, its file
 /// may be a copy of another member's.
 fn read_own(layout: &Layout) -> Result<Option<LocalState>, LocalStateError> {
-    let building = || layout.building_marker().exists();
+    let building = || surely_exists(&layout.building_marker());
     if building() {
         return Ok(None);
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use pgherd_agent::volume::wal_dir::list;
+use pgherd_agent::volume::folders::list_names;
 
 use super::build_cluster;
 use crate::support::{
@@ -26,7 +26,7 @@ async fn a_replica_deletes_its_old_wal_only_if_the_primary_has_it() {
     let replica = cluster.start("c-1", "uid-1b");
     wait_for(&replica, "rebuilt", |status| streams(status) && status.kept_folder.as_deref() == Some("pg_wal-2")).await;
     assert!(!wal.join("pg_wal-1/old").exists());
-    assert_eq!(list(&wal).iter().filter(|name| name.starts_with("pg_wal-")).count(), 2);
+    assert_eq!(list_names(&wal).unwrap().iter().filter(|name| name.starts_with("pg_wal-")).count(), 2);
     replica.terminate().await;
     primary.terminate().await;
 }

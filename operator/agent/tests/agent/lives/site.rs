@@ -94,7 +94,7 @@ impl Site {
         let pg_wal = self.primary.agent.layout.pgdata.join("pg_wal");
         wait_for(&self.primary, "archived", |status| {
             assert!(status.archive.last_error.is_none(), "archiving fails: {:?}", status.archive.last_error);
-            pgherd_agent::archive::kept::observe_ready(&pg_wal).next().is_none()
+            pgherd_agent::archive::kept::observe_ready(&pg_wal).unwrap().next().is_none()
         })
         .await;
     }

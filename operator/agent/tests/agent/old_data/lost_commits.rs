@@ -121,7 +121,7 @@ async fn old_data_that_goes_on_with_its_timeline_never_reaches_the_archive() {
         session(&primary, "postgres").await.execute("SELECT pg_switch_wal()").await.unwrap();
     }
     let pg_wal = primary.agent.layout.pgdata.join("pg_wal");
-    let waiting = observe_ready(&pg_wal).next();
+    let waiting = observe_ready(&pg_wal).unwrap().next();
     minio.start_again().await;
 
     // The second pod goes on with the same timeline. The third one follows a crash, and begins another timeline.
@@ -134,7 +134,7 @@ async fn old_data_that_goes_on_with_its_timeline_never_reaches_the_archive() {
             "second" => {
                 back_up(&primary).await;
                 primary.terminate().await;
-                assert_eq!(observe_ready(&pg_wal).next(), waiting);
+                assert_eq!(observe_ready(&pg_wal).unwrap().next(), waiting);
             }
             "third" => {
                 primary.lose_power().await;
