@@ -305,6 +305,12 @@ impl interface::Postgres for Server {
         last.map_or(NewCommits::None, |record| NewCommits::Until(record.end))
     }
 
+    fn find_record_end(&self, _history: &TimelineHistory, flushed: Lsn, _segment_bytes: u64) -> Option<Lsn> {
+        let content = self.volume.content()?;
+        let data = content.lock().unwrap();
+        Some(data.lsn_at(data.wal.partition_point(|record| record.end <= flushed)))
+    }
+
     async fn initdb(&self, _options: &InitdbOptions) -> Result<(), PostgresError> {
         sleep(Duration::from_millis(self.world.random.between(500, 2_500))).await;
         self.volume.put(DataDir::initdb(&self.world.name_database()));

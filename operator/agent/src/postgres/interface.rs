@@ -77,6 +77,8 @@ pub trait Postgres: Send + Sync {
     fn read_wal(&self, segment: &str, offset: u64, length: u64) -> Option<Vec<u8>>;
     /// The commits in this part of its WAL, which is flushed and begins with a record.
     fn find_new_commits(&self, history: &TimelineHistory, range: &Range<Lsn>, segment_bytes: u64) -> NewCommits;
+    /// The end of the last whole record in pg_wal up to `flushed`. None if that is unknown.
+    fn find_record_end(&self, history: &TimelineHistory, flushed: Lsn, segment_bytes: u64) -> Option<Lsn>;
     /// Makes an empty data directory.
     async fn initdb(&self, options: &InitdbOptions) -> Result<(), PostgresError>;
     /// Fills the data directory with a copy of another instance's; how many bytes that were.

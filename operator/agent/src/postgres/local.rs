@@ -14,13 +14,14 @@ use async_trait::async_trait;
 use pgherd_backup::{
     replication::ConnectOptions,
     restore::{RestoreProgress, clone::clone_for_slot},
-    wal::CommitSearch,
+    wal::{CommitSearch, find_record_end},
 };
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig},
     cluster::mark::NewCommits,
     postgres::{
-        conf::SUBSCRIPTION_WORKERS, lsn::Lsn, segment::Segment, timeline::TimelineHistory, version::VersionLayout,
+        conf::SUBSCRIPTION_WORKERS, content::PAGE_BYTES, lsn::Lsn, segment::Segment, timeline::TimelineHistory,
+        version::VersionLayout,
     },
 };
 use tokio::sync::{OnceCell, watch};
@@ -92,6 +93,12 @@ impl LocalPostgres {
 
     fn config(&self) -> Arc<InstanceConfig> {
         Arc::clone(&self.config.borrow())
+    }
+
+    /// Bytes of the WAL on `history`, which must all lie in one segment.
+    fn read_along(&self, history: &TimelineHistory, segment_bytes: u64, at: Lsn, length: u64) -> Option<Vec<u8>> {
+        let segment = Segment::on(history, at, segment_bytes);
+        self.read_wal(&segment.to_string(), at.bytes_since(segment.begin()), length)
     }
 
     /// Call this before the server can read a configuration with these synchronous standbys.
@@ -315,16 +322,17 @@ impl Postgres for LocalPostgres {
     }
 
     fn find_new_commits(&self, history: &TimelineHistory, range: &Range<Lsn>, segment_bytes: u64) -> NewCommits {
-        let read = |at: Lsn, length| {
-            let segment = Segment::on(history, at, segment_bytes);
-            self.read_wal(&segment.to_string(), at.bytes_since(segment.begin()), length)
-        };
+        let read = |at, length| self.read_along(history, segment_bytes, at, length);
         self.commits.lock().unwrap_or_else(PoisonError::into_inner).find_new_commits(
             history,
             range,
             segment_bytes,
             read,
         )
+    }
+
+    fn find_record_end(&self, history: &TimelineHistory, flushed: Lsn, segment_bytes: u64) -> Option<Lsn> {
+        find_record_end(flushed, segment_bytes, |at| self.read_along(history, segment_bytes, at, PAGE_BYTES))
     }
 
     async fn initdb(&self, options: &InitdbOptions) -> Result<(), PostgresError> {

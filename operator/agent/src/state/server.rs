@@ -215,23 +215,30 @@ impl Server {
             return;
         }
         let last = self.mark().filter(|last| last.term == term);
-        let to_point = |lsn: Option<Lsn>| WalPoint::of_flush(history, lsn?);
-        let (before, end) = (last.unwrap_or(of_lease), to_point(Some(sample.received)));
-        // An idle primary may rest at the end of a segment, and the time of an absent replica must go on counting then.
+        // Every position of a mark is the end of a record, because a crash or a promotion drops the beginning of an unfinished one.
+        let to_point = |flushed: Lsn| {
+            let search = || self.postgres.find_record_end(history, flushed, sample.segment_bytes);
+            WalPoint::of_flush(history, flushed).or_else(|| Some(WalPoint::on(history, search()?)))
+        };
+        let (before, end) = (last.unwrap_or(of_lease), to_point(sample.received));
+        // The time of an absent replica goes on counting while the end is unknown.
         if end.is_none() && last.is_none() {
             return;
         }
-        let found = self.find_commits_after(before, history, sample.received, sample.segment_bytes);
+        let searched_to = end.map_or(sample.received, |end| end.lsn);
+        let found = self.find_commits_after(before, history, searched_to, sample.segment_bytes);
         let [Some(flushed), committed] = before.extend(history, end, found) else { return };
         // A backup is among the standbys too, but it names no term.
         let replicas = sample.standbys.iter().filter(|standby| standby.term.is_some());
-        let flushed_by_all = replicas.map(|replica| replica.flush_lsn).fold(flushed.lsn, Lsn::min);
+        let slowest = replicas.map(|replica| replica.flush_lsn).min().filter(|slowest| *slowest < flushed.lsn);
+        let flushed_by_all = slowest.map_or(Some(flushed), to_point).map_or(Lsn::ZERO, |point| point.lsn);
         let [streamed, overdue] = {
             let mut meter = lock(&self.stream_meter);
             meter.note(StreamingSample { term, at_ms: sample.at.0 / 1_000_000, flushed_by_all, is_stalled });
-            [BRIEF_ABSENCE_MS, LONG_ABSENCE_MS].map(|window_ms| to_point(meter.find_streamed(window_ms)))
+            let find = |window_ms| meter.find_streamed(window_ms).filter(|lsn| *lsn > Lsn::ZERO);
+            [BRIEF_ABSENCE_MS, LONG_ABSENCE_MS].map(|window_ms| Some(WalPoint::on(history, find(window_ms)?)))
         };
-        let acknowledged = to_point(self.quorum().find_acknowledged(term, sample));
+        let acknowledged = self.quorum().find_acknowledged(term, sample).and_then(to_point);
         let (flushed, next_xid) = (Some(flushed), sample.next_xid);
         let next = Mark { term, flushed, acknowledged, streamed, overdue, committed, next_xid, ..Mark::default() };
         *lock(&self.mark) = Some(last.map_or(next, |last| last.followed_by(next)));

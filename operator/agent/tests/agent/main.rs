@@ -7,6 +7,7 @@ mod archive_ahead;
 mod archive_backlog;
 mod archive_timeout;
 mod archived_commits;
+mod asynchronous_commits;
 mod cancelled_waits;
 mod catalog;
 mod consumers;

@@ -26,6 +26,7 @@ mod owner;
 mod pace;
 pub(crate) mod position;
 mod push;
+mod record_end;
 mod records;
 mod rival;
 mod room;
@@ -59,6 +60,7 @@ pub use owner::{
     refuse_used, render_origin, validate_owner,
 };
 pub use push::{Destination, PushOutcome, Uploader, push};
+pub use record_end::find_record_end;
 pub use records::{Record, RecordReader, last_record};
 pub use rival::{Rival, VolumeWal, find_rival};
 pub use room::UploadRoom;

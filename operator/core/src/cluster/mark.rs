@@ -58,7 +58,7 @@ pub enum NewCommits {
 }
 
 impl Mark {
-    /// `flushed` and `committed` of the next mark. `end` is where the new WAL ends, unless that may be within a record.
+    /// `flushed` and `committed` of the next mark. `end` is where the last whole record of the new WAL ends, if that is known.
     #[must_use]
     pub fn extend(self, history: &TimelineHistory, end: Option<WalPoint>, found: NewCommits) -> [Option<WalPoint>; 2] {
         match found {
@@ -150,6 +150,7 @@ mod tests {
         streamed: END,
         overdue: END,
         committed: None,
+        given_up: None,
         next_xid: None,
         is_final: true,
     };
