@@ -262,7 +262,7 @@ pub(crate) mod tests {
     async fn a_look_costs_one_listing_for_a_thousand_segments() {
         let fake = place(3..100_003).await;
         assert_eq!(look(&fake, 100_003).await.1.unwrap().backups, 2);
-        // The end is confirmed by asking for the next segment and the next history. S3 needs a listing to prove each one absent.
+        // The end is confirmed by one listing that proves the next segment absent, and by one that looks for later timelines.
         let (of_wal, of_backups, of_the_end) = (100, 3, 2);
         assert_eq!(fake.listings(), of_wal + of_backups + of_the_end);
     }

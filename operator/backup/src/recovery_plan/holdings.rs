@@ -8,7 +8,7 @@ use pgherd_core::{
 
 use super::{Inventory, ProofError};
 use crate::{
-    store::ObjectStore,
+    store::{ObjectStore, StoreError},
     wal::{WalError, WalListing, position::find_number},
 };
 
@@ -35,7 +35,7 @@ impl Holdings {
     /// asked for by their keys, as PostgreSQL does.
     async fn confirm_end(&mut self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), ProofError> {
         let mut began = None;
-        while let Some(key) = self.wal.find_unlisted(store, &self.name_next()).await.map_err(WalError::Store)? {
+        while let Some(key) = self.find_unlisted(store).await.map_err(WalError::Store)? {
             if began.is_none() {
                 began = Some(store.observe_time().await.map_err(WalError::Store)?);
             }
@@ -49,9 +49,9 @@ impl Holdings {
         Ok(())
     }
 
-    /// The files of which one exists if the archive goes on behind its listing.
-    fn name_next(&self) -> Vec<String> {
-        let Some(backup) = self.inventory.found.backups.last() else { return Vec::new() };
+    /// The key of a file with which the archive goes on behind its listing.
+    async fn find_unlisted(&self, store: &ObjectStore) -> Result<Option<String>, StoreError> {
+        let Some(backup) = self.inventory.found.backups.last() else { return Ok(None) };
         let bytes = backup.wal_segment_bytes;
         let last = self.wal.segments().numbers().next_back().and_then(|position| find_number(position, bytes));
         let last_history = self.wal.histories().last().copied();
@@ -63,8 +63,11 @@ impl Holdings {
         let of_backup = Segment::at(backup.timeline, backup.start_lsn, bytes);
         // Retention may have deleted what comes before the last listed segment.
         let segments = [next, first_of_history, Some(of_backup)].into_iter().flatten().filter(|it| Some(*it) >= next);
-        let next_history = format!("{}.history", TimelineId(timeline.0.saturating_add(1)));
-        segments.map(|segment| segment.to_string()).chain([next_history]).collect()
+        let names: Vec<String> = segments.map(|segment| segment.to_string()).collect();
+        match self.wal.find_unlisted(store, &names).await? {
+            None => self.wal.find_later_history(store, timeline).await,
+            found => Ok(found),
+        }
     }
 
     /// Lists and reads the backups again, but not the WAL.

@@ -21,6 +21,9 @@ use crate::{
     store::{Listing, ObjectStore, StoreError},
 };
 
+/// So many timelines after the last listed one are asked for by their keys. One more listing looks for any higher one.
+const ASKED_TIMELINES: u32 = 4;
+
 /// The objects below `wal/`. A *path* is a key without that folder, so it is the same in every store.
 #[derive(Clone, Debug)]
 pub(crate) struct WalListing {
@@ -107,6 +110,26 @@ impl WalListing {
             }
         }
         Ok(None)
+    }
+
+    /// The key of an unlisted history of a timeline above `last`. Promotions skip numbers, so the next number alone proves nothing.
+    pub(crate) async fn find_later_history(
+        &self,
+        store: &ObjectStore,
+        last: TimelineId,
+    ) -> Result<Option<String>, StoreError> {
+        let later = |steps: u32| TimelineId(last.0.saturating_add(steps));
+        for steps in 1..=ASKED_TIMELINES {
+            let key = self.location.wal_key(&format!("{}.history", later(steps)));
+            // Unlike a HEAD request, a read needs no listing to prove that the object is absent.
+            if !self.has(&key) && store.get(&key).await?.is_some_and(|content| !content.is_empty()) {
+                return Ok(Some(key));
+            }
+        }
+        let after = format!("{}{}", self.folder, later(1));
+        let listing = Listing { prefix: &self.folder, after: Some(&after), ..Listing::default() };
+        let mut keys = store.list_objects_page(listing, None).await?.0.into_iter().map(|object| object.key);
+        Ok(keys.find(|key| key.ends_with(".history") && !self.has(key)))
     }
 
     /// Goes on with a listing that lacks `key`, and returns when the newest of the further objects was written.
