@@ -7,6 +7,7 @@
 pub mod again;
 pub mod agent;
 pub mod azurite;
+pub mod broken_wal;
 pub mod garage;
 pub mod google;
 mod http;

@@ -34,6 +34,7 @@ pub enum ObjectKind {
     TokenNote,
     Departure,
     BranchNote,
+    BreakNote,
     Lock,
 }
 
@@ -74,7 +75,7 @@ const GIB: u64 = 1 << 30;
 
 impl ObjectKind {
     /// A key is of the first kind whose path fits. An object of no kind is neither copied nor deleted.
-    const ALL: [Self; 23] = [
+    const ALL: [Self; 24] = [
         Self::CurrentDatabase,
         Self::KnockRefusal,
         Self::Knock,
@@ -97,6 +98,7 @@ impl ObjectKind {
         Self::TokenNote,
         Self::Departure,
         Self::BranchNote,
+        Self::BreakNote,
         Self::Lock,
     ];
 
@@ -130,6 +132,7 @@ impl ObjectKind {
             Self::TokenNote       => (Database, "notes/token-*.json",       256 * KIB,       LOCAL,  &[]),
             Self::Departure       => (Database, "notes/departure.json",     256 * KIB,       LOCAL,  &[Writer]),
             Self::BranchNote      => (Database, "notes/branch-*.json",      64 * KIB,        COPIED, &[]),
+            Self::BreakNote       => (Database, "notes/break-*.json",       64 * KIB,        COPIED, &[Writer]),
             Self::Lock            => (Database, "locks/*.json",             KIB,             LOCAL,  &[Writer]),
         };
         Row { base, path, max_bytes, is_mirrored, deleters }

@@ -21,6 +21,7 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "a name that says everything needs no comment; nobody else uses this crate")]
 
+pub mod breaks;
 pub mod catalog;
 pub mod create;
 pub mod dumps;

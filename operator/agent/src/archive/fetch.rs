@@ -50,7 +50,7 @@ pub(super) async fn fetch_for_standby(agent: &Agent, shared: &Shared, name: &str
     };
     // pg_rewind has no other source, and reads what the history that is followed left behind, to know what to bring back.
     if agent.server.role().is_none() {
-        let source = RecoverySource { location, history: None };
+        let source = RecoverySource { location, history: None, planned: None };
         return insist(agent, name, REWIND_TIMEOUT, || fetch_own(agent, shared, &source, name, dest)).await;
     }
     if agent.server.has_met_upstream_within(STREAM_FIRST) {
@@ -61,7 +61,7 @@ pub(super) async fn fetch_for_standby(agent: &Agent, shared: &Shared, name: &str
     }
     // It follows nobody whom it has not met: what that primary's history left behind is not for it, whatever the archive has.
     let history = agent.server.last_upstream().map(|upstream| upstream.history);
-    let outcome = fetch_own(agent, shared, &RecoverySource { location, history }, name, dest).await;
+    let outcome = fetch_own(agent, shared, &RecoverySource { location, history, planned: None }, name, dest).await;
     *shared.failed_at.lock().await = outcome.is_err().then(Instant::now);
     outcome.unwrap_or_else(Answer::from)
 }
@@ -137,14 +137,17 @@ pub(super) async fn fetch(
     name: &str,
     dest: &Path,
 ) -> Result<Answer, Refusal> {
-    let RecoverySource { location, history } = source;
+    let RecoverySource { location, history, planned } = source;
     let store = connect(&shared.cached, &location.store).await?;
     let (store, window) = match reader {
         Reader::Standby => (store.with_short_timeouts(), observe_window(agent, Beside::Server)),
         Reader::Recovery => (ObjectStore::clone(&store), observe_window(agent, Beside::Replay)),
     };
     let placed = async {
-        let content = shared.downloads.read(&store, location, name, window).await?;
+        let content = match shared.downloads.read(&store, location, name, window).await {
+            Err(error) if error.is_damage() && planned.as_ref().is_some_and(|it| it.can_do_without(name)) => None,
+            content => content?,
+        };
         match content.and_then(|content| keep_followed(content, name, history.as_ref())) {
             Some(content) => wal::place(content, dest).await.map(|()| Answer::Done),
             None => Ok(Answer::Absent),

@@ -15,10 +15,15 @@ pub struct RecoveryLog {
     pub is_streaming: bool,
     /// When the startup process last ran out of WAL, and about where. Only then does it pause, or start a WAL receiver.
     pub ran_out: Option<(Boottime, Lsn)>,
+    /// Where the record begins that the startup process was replaying when it last logged a complaint.
+    pub failed_record: Option<Lsn>,
 }
 
 impl RecoveryLog {
     pub(super) fn note_line(&mut self, line: &str) {
+        if let Some((_, rest)) = line.split_once("CONTEXT:  WAL redo at ") {
+            self.failed_record = parse_position(rest);
+        }
         let Some((_, message)) = line.split_once("LOG:  ") else { return };
         // log_error_verbosity = verbose puts the SQLSTATE before the text.
         let behind = |words: &str| message.trim_start_matches("00000: ").strip_prefix(words);

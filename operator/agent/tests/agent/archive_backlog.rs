@@ -71,7 +71,7 @@ async fn many_segments_are_archived_and_fetched_at_once_with_few_requests_each()
     }
     assert_eq!(count_requests(), [3; SEGMENTS]);
 
-    let source = RecoverySource { location: own_location(&primary.agent).unwrap(), history: None };
+    let source = RecoverySource { location: own_location(&primary.agent).unwrap(), history: None, planned: None };
     primary.agent.archive.set_recovery_source(Some(source));
     hold(&proxy, "GET", &names[10..]);
     let pg_wal = primary.agent.layout.pgdata.join("pg_wal");

@@ -58,4 +58,5 @@ mod timelines;
 mod unarchived;
 mod unlogged;
 mod upgrades;
+mod wal_breaks;
 mod warming;

@@ -150,7 +150,7 @@ async fn what_was_archived_of_a_timeline_after_it_was_left_reaches_no_follower()
     // A recovery along the new timeline gets the same, one along the old one all of it.
     let location = own_location(&third.agent).unwrap();
     for (followed, answer) in [(history, Answer::Absent), (TimelineHistory::root(TimelineId(1)), Answer::Done)] {
-        let source = RecoverySource { location: location.clone(), history: Some(followed) };
+        let source = RecoverySource { location: location.clone(), history: Some(followed), planned: None };
         third.agent.archive.set_recovery_source(Some(source));
         assert_eq!(ask(&third, &restore(&behind)).await.unwrap(), answer);
     }

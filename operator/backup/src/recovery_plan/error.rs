@@ -9,6 +9,7 @@ use pgherd_core::{
     },
 };
 
+use super::EarlyEnd;
 use crate::{catalog::CatalogError, store::StoreError, wal::WalError};
 
 /// So many missing files are named.
@@ -154,6 +155,9 @@ pub enum ProofError {
         /// Their OIDs, and where they were.
         names: Vec<String>,
     },
+    /// The files are there, but a replay does not get through them.
+    #[error(transparent)]
+    EndsEarly(#[from] EarlyEnd),
     /// Files are missing.
     #[error("the archive lacks {count} file(s) that the recovery needs: {}{}", render_names(.names), render_reachable(*.reachable))]
     Missing {

@@ -3,11 +3,15 @@
 
 mod branches;
 mod choice;
+mod continuity;
+mod download;
+mod early_end;
 mod error;
 mod history;
 mod holdings;
 mod inventory;
 mod left;
+mod outcome;
 mod outline;
 mod prepare;
 mod reach;
@@ -40,19 +44,22 @@ use self::{
     stop::{Archive, Stop},
     target::Target,
 };
+pub(crate) use self::{download::read_ahead, holdings::Holdings, route::Route};
 pub use self::{
+    early_end::{EarlyEnd, EndCause},
     error::ProofError,
     history::{end_history_at, read_history},
     inventory::Inventory,
     left::Branch,
+    outcome::PlannedEnd,
     outline::{SourceScan, look_at_source},
     reach::Reach,
     search::{Found, Goal, Search},
     search_log::SearchLog,
     stop::observe_last_time,
 };
-pub(crate) use self::{holdings::Holdings, route::Route, stop::read_ahead};
 use crate::{
+    breaks::{WalBreak, list_breaks},
     catalog::{resolve, resolve_system},
     lost::list_notes,
     store::ObjectStore,
@@ -65,6 +72,8 @@ pub struct RecoveryQuestion {
     pub backup_id: Option<String>,
     /// The ids of backups whose restore has failed. One of them is chosen only if it is named, or if no other leads to the same data.
     pub failed: BTreeSet<String>,
+    /// Where an earlier attempt has ended early. The WAL is read there, as at the breaks that the store has notes of.
+    pub suspected: Option<WalBreak>,
     /// Where recovery stops.
     pub target: RecoveryTarget,
     /// Whose history it follows. None for the one that was being written at a target's time. For other targets that is the present
@@ -92,6 +101,7 @@ impl RecoveryQuestion {
         Self {
             backup_id: None,
             failed,
+            suspected: None,
             target,
             timeline: None,
             present: None,
@@ -112,6 +122,7 @@ pub struct Present {
 }
 
 /// A recovery that lacks nothing. Restore its backup, call [`Self::prepare`], and start PostgreSQL with its target and timeline.
+/// Call [`PlannedEnd::compare`] before it opens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProvenRecovery {
     pub location: BackupLocation,
@@ -128,6 +139,8 @@ pub struct ProvenRecovery {
     pub target: RecoveryTarget,
     /// Where the replay ends, as far as the archive shows that now.
     pub end: Lsn,
+    /// What the outcome of the replay is compared with.
+    pub planned: PlannedEnd,
     /// It ends with the backup, because `history` does.
     pub ends_with_backup: bool,
     /// The commit at which a recovery to a time or position ends. PostgreSQL's log names the one before it.
@@ -174,6 +187,12 @@ pub async fn prove_recovery(
     let reach = inventory.route_along(history.clone()).reach(&backup, written);
     let archive = Archive { store, location, backup: &backup, reach: &reach, log: &question.search };
     let stop = archive.find_stop(&target).await?;
+    let mut breaks = list_breaks(store, location).await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "failed to read the notes about breaks in the WAL");
+        Vec::new()
+    });
+    breaks.extend(question.suspected.clone());
+    archive.refuse_breaks(&breaks, stop).await?;
     let ends_with_backup = matches!(stop, Stop::EndOfBackup);
     let history = if ends_with_backup { end_history_at(backup.timeline, backup.stop_lsn) } else { history };
     let (target, last, last_commit) = match stop {
@@ -196,6 +215,7 @@ pub async fn prove_recovery(
         timeline,
         target,
         end: last,
+        planned: PlannedEnd { reach, stop },
         ends_with_backup,
         last_commit,
     })

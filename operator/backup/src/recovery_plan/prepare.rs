@@ -4,7 +4,7 @@ use std::{fs, io, path::Path};
 
 use pgherd_core::postgres::timeline::TimelineId;
 
-use super::{ProofError, ProvenRecovery, reach::Piece, stop::read_piece};
+use super::{ProofError, ProvenRecovery, download::read_piece, reach::Piece};
 use crate::{
     store::ObjectStore,
     wal::{PLACEHOLDER, WalError, cut_at_switch, place, segment_name},

@@ -10,6 +10,7 @@ use pgherd_core::{
         timeline::{TimelineHistory, TimelineId},
     },
 };
+use serde::{Deserialize, Serialize};
 
 use crate::wal::segment_name;
 
@@ -63,7 +64,8 @@ pub(crate) struct Piece {
 }
 
 /// The WAL behind one backup, along one history.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Reach {
     /// There is no hole up to here. The backup's end where the archive has nothing behind it.
     pub end: Lsn,
@@ -73,8 +75,8 @@ pub struct Reach {
     pub gaps: Vec<String>,
     pub gap_count: usize,
     pub(super) history: TimelineHistory,
-    start: Lsn,
-    segment_bytes: u64,
+    pub(super) start: Lsn,
+    pub(super) segment_bytes: u64,
     /// The timeline that has the last segment, where only a part of that lies on the history.
     lender: Option<TimelineId>,
 }
@@ -116,6 +118,11 @@ impl Reach {
             segment_bytes: bytes,
             lender: lent.map(|(_, timeline)| *timeline),
         }
+    }
+
+    /// The last position up to `lsn` at which a reader can begin: the beginning of a segment, or the end of the backup.
+    pub(super) fn find_entry(&self, lsn: Lsn) -> Lsn {
+        Lsn(lsn.0 - lsn.0 % self.segment_bytes).max(self.start)
     }
 
     /// The numbers of the segments from the one that holds `from` to the end.

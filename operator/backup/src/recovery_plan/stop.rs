@@ -1,38 +1,50 @@
 //! Reads the archived WAL to prove that a recovery gets to its target. PostgreSQL finds out only after the whole restore ("recovery ended
 //! before configured recovery target was reached"). Only a few segments are in memory at a time.
 
-use futures::{Stream, StreamExt, stream};
+use futures::StreamExt;
 use jiff::Timestamp;
 use pgherd_core::{
     backup::record::{BackupRecord, ClusterLocation},
     postgres::lsn::Lsn,
 };
+use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
-use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     ProofError,
-    reach::{Piece, Reach},
+    continuity::ArchivedWal,
+    download::{count_requests, read_ahead, read_piece},
+    reach::Reach,
     search::{Found, Goal, Search},
     search_log::{NameSearch, SearchLog},
     target::Target,
 };
 use crate::{
+    breaks::WalBreak,
     store::{LONG_RETRY_BUDGET, ObjectStore},
-    wal::{self, Event, EventKind, RecordReader, WalError, last_record},
+    wal::{Event, EventKind, RecordReader, WalChain, WalError, last_record},
 };
 
-/// The search reads this many bytes of WAL ahead, in parallel. It shares the pod's memory with a PostgreSQL that serves.
-const AHEAD_BYTES: u64 = 64 << 20;
-/// It has at least this many requests under way, and at most that many.
-const REQUESTS: (usize, usize) = (2, 16);
-
 /// Where a recovery ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub(super) enum Stop {
     EndOfBackup,
     EndOfArchive,
     /// Behind the record that begins here; with its time, if it is the last commit up to a target.
     Behind(Lsn, Option<Timestamp>),
+}
+
+impl Stop {
+    /// Whether the recovery needs a record that begins at `lsn` or later. That position must lie behind the backup.
+    pub(super) fn is_beyond(self, lsn: Lsn) -> bool {
+        match self {
+            Self::EndOfBackup => false,
+            Self::EndOfArchive => true,
+            Self::Behind(target, _) => target >= lsn,
+        }
+    }
 }
 
 /// The archive behind a backup.
@@ -55,6 +67,20 @@ impl Archive<'_> {
             Target::Lsn(lsn) => self.find_lsn(*lsn).await,
             Target::Name(name) => self.find_name(name).await,
         }
+    }
+
+    /// Reads the WAL at each of these breaks that lies before `stop`, and refuses the recovery if the break is still there.
+    pub(super) async fn refuse_breaks(&self, known: &[WalBreak], stop: Stop) -> Result<(), ProofError> {
+        for at in known.iter().map(|known| known.lsn).filter(|at| *at >= self.reach.start && stop.is_beyond(*at)) {
+            if let Some(end) = self.wal().find_break(at..at).await? {
+                return Err(end.into());
+            }
+        }
+        Ok(())
+    }
+
+    fn wal(&self) -> ArchivedWal<'_> {
+        ArchivedWal { store: self.store, location: self.location, reach: self.reach }
     }
 
     /// A name that is mistyped is asked for again and again, so only new WAL is read after a refusal.
@@ -100,7 +126,11 @@ impl Archive<'_> {
 
     async fn find_lsn(&self, target: Lsn) -> Result<Stop, ProofError> {
         let (timeline, written) = (self.reach.history.timeline, self.reach.archived);
-        match self.search(Goal::Lsn(target), target).await? {
+        let found = match self.search(Goal::Lsn(target), target).await {
+            Err(ProofError::EndsEarly(_)) if target == self.backup.stop_lsn => None,
+            found => found?,
+        };
+        match found {
             Some(Found::Record(at)) => Ok(Stop::Behind(at, None)),
             Some(Found::Commit(at, time)) => Ok(Stop::Behind(at, Some(time))),
             _ if target == self.backup.stop_lsn => Ok(Stop::EndOfBackup),
@@ -117,18 +147,31 @@ impl Archive<'_> {
         let (store, requests) = match goal {
             Goal::Lsn(_) => (self.store.clone(), 1),
             _ => {
-                let requests = usize::try_from(AHEAD_BYTES / bytes).unwrap_or(usize::MAX).clamp(REQUESTS.0, REQUESTS.1);
-                (self.store.with_retry_budget(LONG_RETRY_BUDGET, &CancellationToken::new()), requests)
+                (self.store.with_retry_budget(LONG_RETRY_BUDGET, &CancellationToken::new()), count_requests(self.reach))
             }
         };
         let progress = self.log.begin((numbers.end - numbers.start).saturating_mul(bytes));
         let (mut search, mut reads) =
             (Search::new(goal, from), read_ahead(&store, self.location, self.reach, from, requests));
+        let mut chain = WalChain::new(self.reach.find_entry(from)..Lsn(u64::MAX), bytes);
         while !search.is_over()
             && let Some((piece, segment)) = reads.next().await
         {
+            let begin = piece.span.start;
+            let check = move || (segment.as_ref().is_ok_and(|it| chain.read(it, begin).is_ok()), segment, chain);
+            let (is_valid, segment);
+            (is_valid, segment, chain) = spawn_blocking(check).await.map_err(WalError::from)?;
+            if !is_valid && !matches!(&segment, Err(ProofError::Wal(error)) if !error.is_damage()) {
+                if let Some(end) = self.wal().find_break(begin..piece.span.end).await? {
+                    // The search would skip the damaged records, and the commits among them.
+                    let mut valid = segment.unwrap_or_default();
+                    valid.get_mut(end.at.lsn.bytes_since(begin) as usize..).unwrap_or_default().fill(0);
+                    return search.read(&valid, begin).found().map(Some).ok_or_else(|| end.into());
+                }
+                chain = WalChain::new(piece.span.end..Lsn(u64::MAX), bytes);
+            }
             let segment = segment?;
-            search = spawn_blocking(move || search.read(&segment, piece.span.start)).await.map_err(WalError::from)?;
+            search = spawn_blocking(move || search.read(&segment, begin)).await.map_err(WalError::from)?;
             progress.advance(bytes);
         }
         Ok(search.found())
@@ -182,34 +225,4 @@ fn find_last_time(segment: &[u8], begin: Lsn) -> (Option<Timestamp>, bool) {
         }
     });
     (last, is_final)
-}
-
-/// The segments from the one that holds `from` to the end of the reach, in their order. Up to `requests` of them are read at a time.
-pub(crate) fn read_ahead<'a>(
-    store: &'a ObjectStore,
-    location: &'a ClusterLocation,
-    reach: &'a Reach,
-    from: Lsn,
-    requests: usize,
-) -> impl Stream<Item = (Piece, Result<Vec<u8>, ProofError>)> + Send + Unpin + 'a {
-    let reads = stream::iter(reach.numbers(from)).map(move |number| {
-        let (store, location, piece) = (store.clone(), location.clone(), reach.piece(number));
-        // Each read is a task, so that it goes on while a segment is searched.
-        let task = AbortOnDropHandle::new(tokio::spawn(async move { read_piece(&store, &location, &piece).await }));
-        async move { (reach.piece(number), task.await.unwrap_or_else(|error| Err(WalError::from(error).into()))) }
-    });
-    reads.buffered(requests)
-}
-
-/// A whole segment, with zeros behind the part that counts.
-pub(super) async fn read_piece(
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    Piece { name, span }: &Piece,
-) -> Result<Vec<u8>, ProofError> {
-    let segment = Box::pin(wal::read(store, location, name)).await?;
-    let mut segment = segment.ok_or_else(|| ProofError::missing(name.clone()))?;
-    let kept = usize::try_from(span.end.bytes_since(span.start)).unwrap_or(usize::MAX);
-    segment.get_mut(kept..).unwrap_or_default().fill(0);
-    Ok(segment)
 }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use pgherd_core::postgres::lsn::Lsn;
 
 use super::{
-    Event, EventKind, PAGE_BYTES, Record,
+    Cursor, Event, EventKind, PAGE_BYTES, Record,
     records::{ALIGNMENT, HEAD_BYTES, RECORD_BYTES, parse_page_header, record_length, u32_at},
 };
 
@@ -16,6 +16,8 @@ use super::{
 const OVERWRITES_RECORD: u8 = 0x08;
 /// `xl_info` and `xl_rmid` of the record that ends a segment early.
 const SWITCH: [u8; 2] = [0x40, 0];
+/// Where a record's header has `xl_prev`, the position of the record before it.
+pub(super) const LINK_AT: usize = 8;
 /// Where a record's header has `xl_crc`.
 const CHECKSUM_AT: usize = 20;
 
@@ -27,12 +29,38 @@ pub struct WalEnd {
     /// The time of the last commit among the records that were read.
     pub last_commit: Option<Timestamp>,
     /// Where the last valid record begins.
-    last_record: Option<u64>,
+    pub(super) last_record: Option<u64>,
     segment_bytes: u64,
 }
 
+/// Why the WAL is not valid beyond a position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Flaw {
+    #[error("a page is empty, or has a wrong header")]
+    Page,
+    #[error("a page does not continue the page before it")]
+    Continuation,
+    #[error("the next record is missing")]
+    NoRecord,
+    #[error("the next record fails its checksum")]
+    Checksum,
+    #[error("the next record belongs to another history")]
+    Link,
+    #[error("the WAL was reset there, as pg_resetwal does")]
+    Reset,
+}
+
+/// Why a reader does not go on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Halt {
+    Invalid(Flaw),
+    /// The next record is valid, and ends behind the reader's limit.
+    Limit,
+}
+
 /// A record that is being read.
-struct OpenRecord {
+#[derive(Debug)]
+pub(super) struct OpenRecord {
     begin: u64,
     head: Vec<u8>,
     missing_bytes: usize,
@@ -51,10 +79,14 @@ impl OpenRecord {
         own.len()
     }
 
-    fn is_valid_after(&self, previous: Option<u64>) -> bool {
+    fn validate_after(&self, previous: Option<u64>) -> Result<(), Flaw> {
         let checksum = crc32c_append(self.body_checksum, &self.head[..CHECKSUM_AT]);
-        u32_at(&self.head, CHECKSUM_AT) == Some(checksum)
-            && previous.is_none_or(|begin| self.head[8..16] == begin.to_le_bytes())
+        let link = Cursor::at(&self.head, LINK_AT).u64();
+        match previous {
+            _ if u32_at(&self.head, CHECKSUM_AT) != Some(checksum) => Err(Flaw::Checksum),
+            Some(begin) if link != Some(begin) => Err(Flaw::Link),
+            _ => Ok(()),
+        }
     }
 }
 
@@ -75,52 +107,60 @@ impl WalEnd {
     ) -> io::Result<()> {
         let (mut position, mut open) = (self.lsn.0, None);
         while let Some(page) = read_page(Lsn(position - position % PAGE_BYTES as u64))?
-            && let Some(next) = self.read_records(&page, position, &mut open)
+            && let Ok(next) = self.read_records(&page, position, &mut open, Lsn(u64::MAX))
         {
             position = next;
         }
         Ok(())
     }
 
-    /// Reads one page from `position` on. Returns the position of the next page, or None if the valid WAL ends on this one.
-    fn read_records(&mut self, page: &[u8; PAGE_BYTES], position: u64, open: &mut Option<OpenRecord>) -> Option<u64> {
-        let offset = usize::try_from(position % PAGE_BYTES as u64).ok()?;
+    /// Reads one page from `position` on. It takes no record that ends behind `limit`. Returns the position of the next page.
+    pub(super) fn read_records(
+        &mut self,
+        page: &[u8; PAGE_BYTES],
+        position: u64,
+        open: &mut Option<OpenRecord>,
+        limit: Lsn,
+    ) -> Result<u64, Halt> {
+        let offset = (position % PAGE_BYTES as u64) as usize;
         let address = position - offset as u64;
-        let (header_bytes, continued_bytes) = parse_page_header(page, address)?;
+        let (header_bytes, continued_bytes) = parse_page_header(page, address).ok_or(Halt::Invalid(Flaw::Page))?;
         if page[2] & OVERWRITES_RECORD != 0 {
             *open = None;
         }
         if offset == 0 && continued_bytes != open.as_ref().map_or(0, |record| record.missing_bytes) {
-            return None;
+            return Err(Halt::Invalid(Flaw::Continuation));
         }
         let mut at = offset.max(header_bytes);
         while at < PAGE_BYTES {
-            let mut record = open.take().or_else(|| {
+            let record = open.take().or_else(|| {
                 let (begin, missing_bytes) = (address + at as u64, record_length(page, at)?);
                 Some(OpenRecord { begin, head: Vec::new(), missing_bytes, body_checksum: 0 })
-            })?;
+            });
+            let mut record = record.ok_or(Halt::Invalid(Flaw::NoRecord))?;
             at = (at + record.take(&page[at..])).next_multiple_of(ALIGNMENT);
             if record.missing_bytes > 0 {
                 *open = Some(record);
                 break;
             }
-            if !record.is_valid_after(self.last_record) {
-                return None;
+            record.validate_after(self.last_record).map_err(Halt::Invalid)?;
+            if address + at as u64 > limit.0 {
+                return Err(Halt::Limit);
             }
             (self.lsn, self.last_record) = (Lsn(address + at as u64), Some(record.begin));
             let event = Event::parse(Record { begin: Lsn(record.begin), head: &record.head });
             self.last_commit = event.filter(|it| it.kind == EventKind::Commit).map(|it| it.time).or(self.last_commit);
             if [record.head[16] & 0xF0, record.head[17]] == SWITCH {
                 self.lsn = Lsn(self.lsn.0.next_multiple_of(self.segment_bytes));
-                return Some(self.lsn.0);
+                return Ok(self.lsn.0);
             }
         }
-        address.checked_add(PAGE_BYTES as u64)
+        address.checked_add(PAGE_BYTES as u64).ok_or(Halt::Limit)
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use proptest::prelude::*;
 
     use super::*;
@@ -130,8 +170,8 @@ mod tests {
     const SEGMENT_BYTES: u64 = 1 << 20;
 
     /// Links the records of a segment, and gives them their checksums. No record's header may cross the end of a page.
-    fn sign(mut segment: Vec<u8>) -> Vec<u8> {
-        let mut previous = 0_u64;
+    pub(in crate::wal) fn sign(mut segment: Vec<u8>) -> Vec<u8> {
+        let mut previous = BEGIN - 24;
         RecordReader::keeping(usize::MAX).read(&segment.clone(), Lsn(BEGIN), |record| {
             let header = &mut segment[usize::try_from(record.begin.0 - BEGIN).unwrap()..][..RECORD_BYTES];
             header[8..16].copy_from_slice(&previous.to_le_bytes());

@@ -66,3 +66,14 @@ pub enum WalError {
         source: io::Error,
     },
 }
+
+impl WalError {
+    /// Whether the archive has the file, and its content is at fault.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Foreign { .. } | Self::Damaged { .. } | Self::Decode { .. } | Self::Key(KeyError::Object { .. })
+        )
+    }
+}

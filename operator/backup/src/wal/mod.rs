@@ -7,6 +7,7 @@
 mod ahead;
 mod blocks;
 mod body;
+mod chain;
 mod cursor;
 mod downloads;
 mod end;
@@ -38,9 +39,12 @@ mod timeline_switch;
 mod uploads;
 
 pub use blocks::{Block, RecordHeader, RelationFile, WholeRecord};
+pub(crate) use chain::WalChain;
+pub use chain::begins_with_reset;
 pub use cursor::Cursor;
 pub use downloads::Downloads;
 pub use end::WalEnd;
+pub(crate) use end::{Flaw, Halt};
 pub use error::WalError;
 pub use event::{Event, EventKind, last_commit, last_time};
 pub use fetch::{FetchOutcome, PARTIAL_PREFIX, fetch, fetch_along, place, read};

@@ -116,6 +116,9 @@ pub enum Doubt {
     /// This WAL file is missing, and later ones exist.
     #[error("the archive lacks the WAL file {0}, so the commits from there on can't be restored")]
     Gap(String),
+    /// No replay gets to the end of the archive. The text says where and why.
+    #[error("{0}. The commits from there on can't be restored")]
+    Break(String),
 }
 
 impl Doubt {

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use pgherd_backup::wal;
+use pgherd_backup::{recovery_plan::PlannedEnd, wal};
 use pgherd_core::{
     backup::record::ClusterLocation,
     postgres::{
@@ -25,6 +25,8 @@ pub struct RecoverySource {
     pub location: ClusterLocation,
     /// The history that is followed; None for pg_rewind, and before a standby has met its primary.
     pub history: Option<TimelineHistory>,
+    /// None unless the server recovers to a planned end.
+    pub planned: Option<PlannedEnd>,
 }
 
 /// The shortest and the longest time after which the store is asked again for a file that it did not have. Each request costs money.

@@ -2,6 +2,7 @@
 
 pub mod damaged_backups;
 pub mod deliveries;
+pub mod early_ends;
 pub(crate) mod fault;
 pub mod feed_state;
 pub mod intake;
@@ -32,6 +33,7 @@ pub use self::feed_state::RecoverySource;
 use self::{
     damaged_backups::DamagedBackups,
     deliveries::Deliveries,
+    early_ends::EarlyEnds,
     fault::find_fault,
     feed_state::Feed,
     intake::Intake,
@@ -136,6 +138,7 @@ pub struct Archive {
     pub(crate) search: pgherd_backup::recovery_plan::SearchLog,
     /// The backups that a restore passes over.
     pub damaged_backups: DamagedBackups,
+    pub early_ends: EarlyEnds,
     /// What a recovery to a target has got.
     pub deliveries: Deliveries,
     /// One backup from local files at a time.
@@ -162,6 +165,7 @@ impl Default for Archive {
             restore_check: Arc::default(),
             search: pgherd_backup::recovery_plan::SearchLog::default(),
             damaged_backups: DamagedBackups::default(),
+            early_ends: EarlyEnds::default(),
             deliveries: Deliveries::default(),
             local_backups: Arc::new(Semaphore::new(1)),
             feed: Feed::default(),

@@ -2,6 +2,7 @@
 //! only while the register says that this pod has to make one, and proves that by a compare-and-swap before it touches the volume.
 
 mod import;
+mod outcome;
 mod plan;
 mod record;
 mod recover;

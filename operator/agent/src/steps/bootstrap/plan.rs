@@ -63,6 +63,7 @@ impl Recovery<'_> {
         }
         let question = RecoveryQuestion {
             timeline: Some(course.followed),
+            suspected: self.agent.archive.early_ends.last(),
             ..RecoveryQuestion::new(course.stop, Timestamp::now())
         };
         match plan_recovery(store, &BackupLocation { backup_id, ..self.from.clone() }, question).await {
@@ -83,6 +84,7 @@ impl Recovery<'_> {
             timeline,
             room,
             may_lack_room: true,
+            suspected: agent.archive.early_ends.last(),
             ..RecoveryQuestion::new(self.target.clone(), Timestamp::now())
         };
         if kind == RecoveryKind::Copy {
@@ -166,8 +168,8 @@ pub(super) async fn validate_major(backup: &BackupRecord) -> Result<(), StepErro
 fn refuse(error: ProofError) -> StepError {
     let (what, why) = ("this recovery is not possible", describe_chain(&error));
     match error {
-        // All the WAL was read to find that out, so it gets the longer pauses.
-        ProofError::NoRestorePoint { .. } => StepError::Bootstrap { what, why },
+        // All the WAL may have been read to find that out, so it gets the longer pauses.
+        ProofError::NoRestorePoint { .. } | ProofError::EndsEarly(_) => StepError::Bootstrap { what, why },
         _ => StepError::Plan { what, why },
     }
 }

@@ -15,8 +15,9 @@ use pgherd_core::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
+    outcome::PlannedWal,
     plan::connect_source,
-    replay::{Recovered, RecoveryKind, Replay, WalSpan},
+    replay::{Recovered, RecoveryKind, Replay},
 };
 use crate::{
     archive::shared::decide_retry_budget,
@@ -162,17 +163,17 @@ impl Recovery<'_> {
             note_stage(&agent.layout, intent, Stage::Replay)?;
         }
         let (location, history) = (plan.location.cluster.clone(), Some(plan.history.clone()));
-        agent.archive.set_recovery_source(Some(RecoverySource { location, history }));
+        agent.archive.set_recovery_source(Some(RecoverySource {
+            location,
+            history,
+            planned: Some(plan.planned.clone()),
+        }));
         let replay = Replay {
             agent,
             role: Role::Recovery { target: plan.target.clone(), archived: true, timeline: Some(plan.timeline) },
             kind: self.kind,
             source: SourceFiles::read_kept(pgdata)?,
-            wal: Some(WalSpan {
-                start: plan.backup.start_lsn,
-                end: plan.end,
-                segment_bytes: plan.backup.wal_segment_bytes,
-            }),
+            wal: Some(PlannedWal { agent, store, plan }),
         };
         let recovered = self.unless_cancelled(replay.run()).await?;
         let path = pgdata.join(KEPT_SOURCE_FILES);

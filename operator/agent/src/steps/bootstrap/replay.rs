@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use pgherd_core::{
-    agent_api::{CopyProgress, Phase},
-    postgres::lsn::Lsn,
-};
+use pgherd_core::{agent_api::Phase, postgres::segment::Segment};
 use tokio::time::sleep;
 
+use super::outcome::PlannedWal;
 use crate::{
     features::{migration::clear_restored, scripts::copy::mask_copy},
     observe::differences::{SourceFiles, find_differences, find_half_dropped},
@@ -15,6 +13,7 @@ use crate::{
         access::explain_refusal,
         config::Role,
         own_database::ensure_own_database,
+        probe::Sample,
         process::{ProcessState, StopMode},
         sql::{SUPERUSER, SqlError},
     },
@@ -26,7 +25,7 @@ use crate::{
         download::discard,
         subscriptions::{disable_subscriptions, warn_of_subscriptions},
     },
-    volume::{folders::surely_exists, marker, wal_dir::parse_segment_name},
+    volume::{folders::surely_exists, marker},
 };
 
 /// A server that keeps ending is given up after this many starts in a row that got no further than an earlier one.
@@ -54,14 +53,6 @@ pub(crate) struct Recovered {
     pub(super) last_transaction: Option<String>,
 }
 
-/// The WAL that a recovery reads from an archive.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct WalSpan {
-    pub(super) start: Lsn,
-    pub(super) end: Lsn,
-    pub(super) segment_bytes: u64,
-}
-
 /// The recovery of the restored files in PGDATA.
 pub(super) struct Replay<'a> {
     pub(super) agent: &'a Agent,
@@ -69,7 +60,7 @@ pub(super) struct Replay<'a> {
     pub(super) kind: RecoveryKind,
     pub(super) source: SourceFiles,
     /// None if `pg_wal` has all of it.
-    pub(super) wal: Option<WalSpan>,
+    pub(super) wal: Option<PlannedWal<'a>>,
 }
 
 impl Replay<'_> {
@@ -82,7 +73,13 @@ impl Replay<'_> {
         agent.board.set_phase(Phase::Starting, "replaying WAL");
         let replayed = self.replay().await;
         agent.board.update(|status| status.progress = None);
-        replayed?;
+        let promoted = replayed?;
+        if let Some(wal) = self.wal
+            && let Err(error) = Box::pin(wal.confirm_end(&promoted)).await
+        {
+            agent.server.postgres.stop(StopMode::Immediate, Duration::ZERO).await;
+            return Err(error);
+        }
         // What follows can't be continued, and masking must never run twice on the same data.
         marker::note_restore(&agent.layout, None)?;
         let recovered = finish(agent, &self.source, self.kind).await;
@@ -95,12 +92,16 @@ impl Replay<'_> {
     /// Even a start that got nowhere is repeated: where an unlogged index was built while the backup was made, its files are in the copy
     /// but not the fork that they are reset from, which comes by WAL, and PostgreSQL ends at the end of recovery because the files are there
     /// ("File exists"). When it starts again it removes them first (`ResetUnloggedRelations`).
-    async fn replay(&self) -> Result<(), StepError> {
+    async fn replay(&self) -> Result<Sample, StepError> {
         let (agent, postgres) = (self.agent, &self.agent.server.postgres);
         let (mut furthest, mut idle_starts) = (None, 0);
         agent.archive.deliveries.reset();
         postgres.start(&self.role).await?;
-        while let Err(error) = self.await_end().await {
+        loop {
+            let mut error = match self.await_end().await {
+                Ok(promoted) => return Ok(promoted),
+                Err(error) => error,
+            };
             // PostgreSQL deletes this file before it records the new timeline. A start in between would be a crash recovery, which passes the
             // target and stays on the old timeline. Only a new copy of the backup helps then.
             let has_ended = !surely_exists(&agent.layout.pgdata.join("recovery.signal"));
@@ -108,12 +109,16 @@ impl Replay<'_> {
             if has_ended || agent.archive.deliveries.observe().has_store_failed {
                 return Err(error);
             }
-            let reached = postgres.control().await.ok().map(|control| control.lsn).max(self.observe_delivered());
+            let delivered = self.wal.and_then(PlannedWal::observe_delivered).map(Segment::begin);
+            let reached = postgres.control().await.ok().map(|control| control.lsn).max(delivered);
             idle_starts = if reached > furthest { 0 } else { idle_starts + 1 };
             furthest = furthest.max(reached);
             if idle_starts >= MAX_IDLE_STARTS {
                 // A new download can cure damaged files, but not a bad parameter, a full volume or a lack of memory.
                 if postgres.log().recovery_failed() && !postgres.log().disk_full() {
+                    if let Some(wal) = self.wal {
+                        error = Box::pin(wal.explain(error)).await;
+                    }
                     discard(&agent.layout)?;
                 }
                 return Err(error);
@@ -122,10 +127,10 @@ impl Replay<'_> {
             agent.archive.deliveries.reset();
             postgres.resume_recovery(&self.role).await?;
         }
-        Ok(())
     }
 
-    async fn await_end(&self) -> Result<(), StepError> {
+    /// Returns the first sample after the promotion.
+    async fn await_end(&self) -> Result<Sample, StepError> {
         let (agent, postgres) = (self.agent, &self.agent.server.postgres);
         loop {
             if let ProcessState::Died(status) = postgres.state().await {
@@ -134,28 +139,14 @@ impl Replay<'_> {
                 return Err(StepError::Bootstrap { what: "recovery failed", why });
             }
             match agent.server.sample_now().await {
-                Ok(sample) if !sample.in_recovery => return Ok(()),
+                Ok(sample) if !sample.in_recovery => return Ok(sample),
                 Ok(_) => {}
                 Err(error) => refuse_refusal(agent, &error).await?,
             }
-            self.show_progress();
+            let progress = self.wal.and_then(PlannedWal::observe_progress);
+            agent.board.update(|status| status.progress = progress);
             sleep(Duration::from_millis(300)).await;
         }
-    }
-
-    /// Where the segment begins that the server has got last.
-    fn observe_delivered(&self) -> Option<Lsn> {
-        let bytes = self.wal?.segment_bytes;
-        let (_, number) = parse_segment_name(&self.agent.archive.deliveries.observe().segment?, bytes)?;
-        Some(Lsn(number.saturating_mul(bytes)))
-    }
-
-    fn show_progress(&self) {
-        let progress = self.wal.zip(self.observe_delivered()).map(|(wal, at)| CopyProgress {
-            bytes_done: at.bytes_since(wal.start),
-            bytes_total: Some(wal.end.bytes_since(wal.start)),
-        });
-        self.agent.board.update(|status| status.progress = progress);
     }
 }
 

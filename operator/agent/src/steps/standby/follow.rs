@@ -180,7 +180,7 @@ pub(super) async fn advance(
         }
     }
     // WAL is fetched only after a first look, so that a follower which was away does not replay what the source has abandoned since.
-    let source = RecoverySource { location: location.clone(), history: Some(followed.history.clone()) };
+    let source = RecoverySource { location: location.clone(), history: Some(followed.history.clone()), planned: None };
     agent.archive.feed.set_source(watch.found(&location).map(|_| source));
     // Clients wait while a token is checked.
     if watch.begin_if_due(&location, interval, has_suspicion) && watch.collect(QUICK_LOOK).await {

@@ -12,6 +12,7 @@ use pgherd_core::{
         resume::{Doubt, Obstacle},
     },
 };
+use pgherd_test_kit::broken_wal::Damage;
 
 use super::site::{Site, archive_row, first_day, reconfigure, serve, wait_obstacle};
 use crate::{
@@ -22,6 +23,7 @@ use crate::{
         rough::{SAVEPOINTS, begin_batch},
         takeover::{streams, wait_for, wait_write},
     },
+    wal_breaks::archive_broken_row,
 };
 
 /// The test has no identity for it.
@@ -218,5 +220,24 @@ async fn the_wait_for_the_former_cluster_names_the_backup_and_the_time_that_is_l
     let newcomer = second.start("c-0", "uid-0");
     let wait = wait_for(&newcomer, "waiting", |status| status.message.contains("former cluster")).await.message;
     assert!(wait.contains(&backups[0].id) && wait.contains("3000 more seconds"), "{wait}");
+    newcomer.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_break_in_the_wal_waits_for_the_user_and_then_ends_the_restore() {
+    let site = Site::new().await;
+    let [first, second] = ["first", "second"].map(|uid| site.cluster(uid));
+    let primary = first_day(&first).await;
+    let broken = archive_broken_row(&primary, Damage::Record).await;
+    archive_row(&primary).await;
+    primary.lose_power().await;
+
+    let newcomer = second.start("c-0", "uid-0");
+    wait_obstacle(&newcomer, |it| matches!(it, Obstacle::Doubt(doubt) if doubt.to_string().contains(&broken))).await;
+    reconfigure(&newcomer, |config| config.resume.as_mut().unwrap().restores_anyway = true);
+    let status = wait_for(&newcomer, "serving", |status| status.phase == Phase::Primary).await;
+    assert!(status.source.unwrap().differences.concat().contains(&broken));
+    assert_eq!(newcomer.count_rows().await, 1);
+    archive_row(&newcomer).await;
     newcomer.terminate().await;
 }

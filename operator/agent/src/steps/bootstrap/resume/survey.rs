@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, error::Error};
 use jiff::Timestamp;
 use pgherd_backup::{
     catalog::ClusterFolder,
-    recovery_plan::{ProofError, ProvenRecovery, RecoveryQuestion, look_at_source, prove_recovery},
+    recovery_plan::{EarlyEnd, ProofError, ProvenRecovery, RecoveryQuestion, look_at_source, prove_recovery},
     store::ObjectStore,
     wal::{OWNER_NAME, Owner, read_owner},
 };
@@ -16,9 +16,13 @@ use pgherd_core::{
         resume::{CurrentDatabase, Doubt, Findings, Obstacle, Start, decide_start, validate_history},
     },
     cluster::standby::following::ArchiveOutline,
+    postgres::lsn::Lsn,
 };
 
-use crate::{base::causes::describe_chain, state::archive::fault::find_fault};
+use crate::{
+    base::causes::describe_chain,
+    state::archive::{Archive, fault::find_fault},
+};
 
 /// What the former cluster has left, as it was before the restore.
 pub(super) struct Estate {
@@ -27,16 +31,16 @@ pub(super) struct Estate {
     pub(super) owner: Owner,
     pub(super) archive: ArchiveOutline,
     pub(super) plan: ProvenRecovery,
-    /// The user has agreed that the restore ends at this gap.
+    /// The user has agreed that the restore ends at this gap or break.
     pub(super) gap: Option<Doubt>,
 }
 
-/// None if the cluster may start empty. `damaged` has the ids of the backups that an earlier attempt could not restore.
+/// None if the cluster may start empty. `attempts` knows what earlier attempts could not restore.
 pub(super) async fn survey(
     folder: &ClusterFolder,
     uid: &str,
     settings: &ResumeConfig,
-    damaged: &BTreeSet<String>,
+    attempts: &Archive,
 ) -> Result<Option<Estate>, Obstacle> {
     let systems = folder.list_systems().await.map_err(store_fails)?;
     let current = folder.read_current().await.map_err(store_fails)?;
@@ -59,37 +63,53 @@ pub(super) async fn survey(
     if look.notes.has_source_left(&look.outline) {
         Doubt::Moved.settle(settings)?;
     }
-    let (plan, gap) = plan(&folder.store, &location, &look.outline, settings, damaged).await?;
+    let (plan, gap) = plan(&folder.store, &location, &look.outline, settings, attempts).await?;
     Ok(Some(Estate { current, systems: found.systems, owner, archive: look.outline, plan, gap }))
 }
 
-/// Plans a recovery to the end of the archive or, if the user has agreed, to its first gap.
+/// Plans a recovery to the end of the archive or, if the user has agreed, to its first gap or break.
 async fn plan(
     store: &ObjectStore,
     location: &ClusterLocation,
     archive: &ArchiveOutline,
     settings: &ResumeConfig,
-    damaged: &BTreeSet<String>,
+    attempts: &Archive,
 ) -> Result<(ProvenRecovery, Option<Doubt>), Obstacle> {
     let ask = |target| RecoveryQuestion {
-        failed: damaged.clone(),
+        failed: attempts.damaged_backups.list(),
+        suspected: attempts.early_ends.last(),
         timeline: Some(archive.history.timeline),
         ..RecoveryQuestion::new(target, Timestamp::now())
     };
-    let (names, reachable) = match Box::pin(prove_recovery(store, location, &ask(RecoveryTarget::Latest))).await {
-        Err(ProofError::Missing { names, reachable, .. }) => (names, reachable),
-        whole => return Ok((whole.map_err(unrestorable)?, None)),
+    let prove = async |target| {
+        let plan = Box::pin(prove_recovery(store, location, &ask(target))).await?;
+        let is_met = |end: &EarlyEnd| end.at.stops(&plan.backup, &plan.history) && end.at.lsn <= plan.end;
+        attempts.early_ends.repeated().filter(is_met).map_or(Ok(plan), |end| Err(ProofError::EndsEarly(end)))
     };
-    let gap = Doubt::Gap(names.into_iter().next().unwrap_or_default());
-    gap.clone().settle(settings)?;
-    let target = reachable.map_or(RecoveryTarget::Immediate, RecoveryTarget::Lsn);
-    let plan = Box::pin(prove_recovery(store, location, &ask(target))).await.map_err(unrestorable)?;
+    let (mut target, mut doubt, mut before) = (RecoveryTarget::Latest, None, Lsn(u64::MAX));
+    // A break can lie before a gap, or before another break.
+    let plan = loop {
+        let (found, reachable) = match prove(target.clone()).await {
+            Err(ProofError::Missing { names, reachable, .. }) if doubt.is_none() => {
+                (Doubt::Gap(names.into_iter().next().unwrap_or_default()), reachable)
+            }
+            Err(ProofError::EndsEarly(end)) if end.reachable < before => {
+                (Doubt::Break(end.at.to_string()), Some(end.reachable))
+            }
+            proven => break proven.map_err(unrestorable)?,
+        };
+        found.clone().settle(settings)?;
+        target = reachable.map_or(RecoveryTarget::Immediate, RecoveryTarget::Lsn);
+        (doubt, before) = (Some(found), reachable.unwrap_or_default());
+    };
     // The user has given up the WAL after the gap, and not the WAL before it.
     let backup_end = archive.segment_of(plan.backup.stop_lsn);
-    if reachable.is_none() && archive.find_absent(backup_end) > backup_end + 1 {
+    if let (Some(gap), RecoveryTarget::Immediate) = (&doubt, &target)
+        && archive.find_absent(backup_end) > backup_end + 1
+    {
         return Err(Obstacle::Unrestorable(format!("{gap}, and the file before it can't be read")));
     }
-    Ok((plan, Some(gap)))
+    Ok((plan, doubt))
 }
 
 pub(super) fn store_fails(error: impl Error + 'static) -> Obstacle {

@@ -1,0 +1,173 @@
+//! Follows the chain of records through whole segments, by the rules of [`WalEnd`]. Pure: it is given one segment after the other, and
+//! keeps none.
+
+use std::ops::Range;
+
+use pgherd_core::postgres::lsn::Lsn;
+
+use super::{
+    Cursor, PAGE_BYTES, WalEnd,
+    end::{Flaw, Halt, LINK_AT, OpenRecord},
+    records::{ALIGNMENT, parse_page_header, u32_at},
+};
+
+/// The flags that `xlp_info` can have.
+const ALL_FLAGS: u16 = 0x000F;
+/// Where the first page of a segment has the size of a page.
+const PAGE_SIZE_AT: usize = 36;
+
+#[derive(Debug)]
+pub(crate) struct WalChain {
+    pub(crate) end: WalEnd,
+    /// Where the reading goes on.
+    position: u64,
+    open: Option<OpenRecord>,
+    /// The rest of a record from an earlier segment may come first.
+    is_before_first_record: bool,
+    limit: Lsn,
+    /// The timeline in the last page's header. It never goes back.
+    timeline: u32,
+}
+
+impl WalChain {
+    /// `span` begins between two records, or with a segment. The chain takes no record that ends behind it.
+    pub(crate) fn new(span: Range<Lsn>, segment_bytes: u64) -> Self {
+        Self {
+            end: WalEnd::at(span.start, segment_bytes),
+            position: span.start.0,
+            open: None,
+            is_before_first_record: span.start.0.is_multiple_of(segment_bytes),
+            limit: span.end,
+            timeline: 0,
+        }
+    }
+
+    /// Where the last valid record begins.
+    pub(crate) fn last_record(&self) -> Option<Lsn> {
+        self.end.last_record.map(Lsn)
+    }
+
+    /// Reads the next segment, which begins at `begin`. Its last record may go on in the segment after it.
+    pub(crate) fn read(&mut self, segment: &[u8], begin: Lsn) -> Result<(), Halt> {
+        // No packaged PostgreSQL has other pages. They can't be read, which does not make them invalid.
+        if u32_at(segment, PAGE_SIZE_AT).is_some_and(|bytes| bytes.is_power_of_two() && bytes as usize != PAGE_BYTES) {
+            return Ok(());
+        }
+        if self.position == begin.0 && begins_with_reset(segment, begin) {
+            return Err(Halt::Invalid(Flaw::Reset));
+        }
+        while let Some(page) = find_page(segment, begin, self.position) {
+            let (mut header, before) = (Cursor::at(page, 2), self.timeline);
+            let flags = header.u16().unwrap_or_default();
+            self.timeline = header.u32().unwrap_or_default();
+            if page[..2] != segment[..2] || flags > ALL_FLAGS || self.timeline < before {
+                return Err(Halt::Invalid(Flaw::Page));
+            }
+            self.position = match self.is_before_first_record {
+                true => self.skip_continued(page)?,
+                false => self.end.read_records(page, self.position, &mut self.open, self.limit)?,
+            };
+        }
+        Ok(())
+    }
+
+    /// Returns the position of the page's first record, or that of the next page.
+    fn skip_continued(&mut self, page: &[u8]) -> Result<u64, Halt> {
+        let (header_bytes, continued_bytes) =
+            parse_page_header(page, self.position).ok_or(Halt::Invalid(Flaw::Page))?;
+        let first = (header_bytes + continued_bytes).next_multiple_of(ALIGNMENT);
+        self.is_before_first_record = first >= PAGE_BYTES;
+        Ok(self.position + first.min(PAGE_BYTES) as u64)
+    }
+
+    /// Whether this segment has a valid record that was written after the chain's end. Behind the last record of a crashed server there
+    /// is none: only zeros, a torn record, or records from the file's earlier use, which link to earlier positions.
+    pub(crate) fn has_later_record(&self, segment: &[u8], begin: Lsn) -> bool {
+        let end = self.end.lsn;
+        let mut offsets = (end.bytes_since(begin) as usize..segment.len()).step_by(ALIGNMENT);
+        offsets.any(|offset| {
+            let at = begin.0 + offset as u64;
+            Cursor::at(segment, offset + LINK_AT).u64().is_some_and(|link| (end.0..at).contains(&link))
+                && is_valid_record(segment, begin, at)
+        })
+    }
+}
+
+/// Whether a segment begins with a record that has no predecessor. Only initdb and `pg_resetwal` write one. Its first page is enough.
+#[must_use]
+pub fn begins_with_reset(segment: &[u8], begin: Lsn) -> bool {
+    let Some((header_bytes, 0)) = parse_page_header(segment, begin.0) else { return false };
+    Cursor::at(segment, header_bytes + LINK_AT).u64() == Some(0) && is_valid_record(segment, begin, begin.0)
+}
+
+fn is_valid_record(segment: &[u8], begin: Lsn, at: u64) -> bool {
+    let (mut end, mut position, mut open) = (WalEnd::at(Lsn(at), segment.len() as u64), at, None);
+    while let Some(page) = find_page(segment, begin, position) {
+        match end.read_records(page, position, &mut open, Lsn(at)) {
+            Ok(next) => position = next,
+            Err(halt) => return halt == Halt::Limit,
+        }
+    }
+    false
+}
+
+fn find_page(segment: &[u8], begin: Lsn, position: u64) -> Option<&[u8; PAGE_BYTES]> {
+    segment.as_chunks().0.get(usize::try_from(position.checked_sub(begin.0)?).ok()? / PAGE_BYTES)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::wal::{end::tests::sign, segment_with};
+
+    const BEGIN: Lsn = Lsn(0x30_0000);
+
+    fn build(continued_bytes: usize, lengths: &[usize]) -> Vec<u8> {
+        let mut segment = segment_with(BEGIN.0, continued_bytes, lengths);
+        for page in (PAGE_BYTES..segment.len()).step_by(PAGE_BYTES) {
+            segment.copy_within(0..2, page);
+            segment.copy_within(4..8, page + 4);
+        }
+        sign(segment)
+    }
+
+    /// How the reading ends, where the valid records end, and whether a later one follows.
+    fn read(segment: &[u8]) -> (Result<(), Halt>, u64, bool) {
+        let mut chain = WalChain::new(BEGIN..Lsn(u64::MAX), 1 << 20);
+        (chain.read(segment, BEGIN), chain.end.lsn.0 - BEGIN.0, chain.has_later_record(segment, BEGIN))
+    }
+
+    #[test]
+    fn records_may_come_from_the_segment_before_and_go_on_in_the_next_one() {
+        assert_eq!(read(&build(9_000, &[32, 2 << 20])), (Ok(()), 9_096, false));
+        assert_eq!(read(&build(2 << 20, &[])), (Ok(()), 0, false));
+    }
+
+    #[test]
+    fn damage_has_a_later_record_and_the_end_of_a_crashed_server_has_none() {
+        for (at, flaw) in [(8_500, Flaw::Checksum), (PAGE_BYTES, Flaw::Page), (72, Flaw::Continuation)] {
+            for (lengths, goes_on) in [(&[32, 9_000, 24][..], true), (&[32, 9_000], false)] {
+                let mut segment = build(0, lengths);
+                segment[at] ^= 1;
+                assert_eq!(read(&segment), (Err(Halt::Invalid(flaw)), 72, goes_on));
+            }
+        }
+        let mut recycled = build(0, &[32, 32]);
+        recycled.copy_within(40..104, 104);
+        assert_eq!(read(&recycled), (Err(Halt::Invalid(Flaw::Link)), 104, false));
+    }
+
+    proptest! {
+        #[test]
+        fn damage_never_leads_the_chain_into_a_record(changes in prop::collection::vec((prop_oneof![0..100_usize, 0..9_200_usize], any::<u8>()), 1..9)) {
+            let mut segment = build(0, &[32, 9_000, 24]);
+            segment.truncate(3 * PAGE_BYTES);
+            for (at, byte) in changes {
+                segment[at] = byte;
+            }
+            prop_assert!([0, 72, 9_096, 9_120].contains(&read(&segment).1));
+        }
+    }
+}
