@@ -56,6 +56,7 @@ mod clouds;
 mod commands;
 mod connections;
 mod damage;
+mod early_ends;
 mod encrypted_wal;
 mod encryption;
 mod failures;

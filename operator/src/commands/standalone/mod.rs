@@ -6,6 +6,7 @@ mod check;
 mod dumps;
 mod list;
 mod losses;
+mod planned_end;
 mod prune;
 mod recovery;
 mod trial;
@@ -198,7 +199,11 @@ pub fn fetch_wal(args: &FetchWalArgs) -> ExitCode {
                 Some(end) => end_history_at(timeline, end),
                 None => read_history(&store, &location.cluster, timeline).await?,
             };
-            let outcome = fetch_along(&store, &location.cluster, &history, &args.name, &args.path).await?;
+            let fetched = fetch_along(&store, &location.cluster, &history, &args.name, &args.path).await;
+            let outcome = match planned_end::EndCheck::read(&location)? {
+                Some(check) => check.judge(&store, &location.cluster, &args.name, fetched).await?,
+                None => fetched?,
+            };
             if outcome == FetchOutcome::Absent && args.until.is_none() && !args.name.ends_with(".history") {
                 recovery::validate_not_pruned(&store, &location).await?;
             }

@@ -21,6 +21,8 @@ use pgherd_core::{
     postgres::{conf::render_recovery, quote::quote_conf_value, timeline::TimelineId},
 };
 
+use super::planned_end::EndCheck;
+
 /// Name of the file in the data directory that `pgherd fetch-wal` reads.
 const LOCATION_FILE: &str = "pgherd-location.json";
 /// Overrides what the source's postgresql.conf may say: the target of an earlier recovery, or the delay of a standby. It must come before
@@ -84,6 +86,7 @@ fn write_recovery(data: &Path, plan: Option<&ProvenRecovery>) -> Result<(), Box<
     }
     settings.write_all(render_settings(&program.display().to_string(), plan).as_bytes())?;
     settings.sync_all()?;
+    EndCheck::write(data, plan)?;
     fs::write(data.join("recovery.signal"), "")?;
     Ok(())
 }
