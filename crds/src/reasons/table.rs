@@ -343,9 +343,11 @@ reasons! {
         "run the statements in the message with `kubectl pgherd psql CLUSTER`, and then make a backup: `kubectl pgherd backup CLUSTER`";
     ArchiverStalled => NeedsYou, "finished WAL has waited for five minutes, although no request to the object store has failed",
         "read what the archiver reports: `kubectl logs POD -c postgres`";
-    BackupGone | WalMissing | WalDamaged | Damaged | DoesNotStart | ParentUnusable => NeedsYou,
+    BackupGone | WalMissing | Damaged | DoesNotStart | ParentUnusable => NeedsYou,
         "backups or WAL in the object store are missing or damaged",
         "check the bucket's lifecycle rules, and make a new backup: `kubectl pgherd backup CLUSTER`";
+    WalDamaged => NeedsYou, "the archived WAL is damaged or was reset, so earlier backups restore only up to that place",
+        "make a new backup: `kubectl pgherd backup CLUSTER`", "restore.md#if-the-wal-has-a-break";
     ArchiveFailing | NotArchiving | WindowUnknown | WalNotArchived | ArchiveUnreadable | StoreFailed => NeedsYou,
         "requests to the object store fail, so WAL fills the volumes", "repair the object store or its Secret, and test it with `pgherd check-store`",
         "object-stores.md#try-yours";

@@ -10,6 +10,7 @@ use pgherd_core::{
 };
 
 use crate::{
+    breaks::WalBreak,
     recovery_plan::{Inventory, ProofError, Route},
     restore::list_tablespaces,
     wal::Files,
@@ -46,6 +47,8 @@ pub(crate) struct Exceptions {
     pub(crate) own_wal_only: BTreeSet<String>,
     /// Ids of the backups that have failed a test restore.
     pub(crate) damaged: BTreeSet<String>,
+    /// The noted breaks of the archive, in the order of their positions.
+    pub(crate) breaks: Vec<WalBreak>,
 }
 
 /// Judges a place for the cluster that writes `history`. All WAL before `archived` was archived before the inventory was made, so what
@@ -130,8 +133,16 @@ fn judge_backup(
     }
     // The backup is whole and on the history, so only the archive's copy of that history can be at fault.
     let Some(reach) = route.and_then(|route| route.prove_reach(backup).ok()) else {
-        return BackupVerdict::WalMissing { files: vec![format!("{}.history", history.timeline)], count: 1 };
+        return BackupVerdict::WalMissing {
+            files: vec![format!("{}.history", history.timeline)],
+            count: 1,
+            broken: None,
+        };
     };
+    if let Some(found) = exceptions.breaks.iter().find(|it| it.stops(backup, history) && it.lsn <= reach.end) {
+        let (files, broken) = (vec![found.segment.clone()], Some(found.to_string()));
+        return BackupVerdict::WalMissing { files, count: 1, broken };
+    }
     if reach.end >= archived {
         return if archived > backup.stop_lsn { BackupVerdict::Recovers } else { BackupVerdict::WalPending };
     }
@@ -140,7 +151,7 @@ fn judge_backup(
         Files::decide(history, reach.archived.max(reach.end), archived, backup.wal_segment_bytes).unwrap_or_default();
     let files = reach.gaps.iter().cloned().chain(tail.names().filter(|name| !name.ends_with(".history")));
     let count = u32::try_from(reach.gap_count as u64 + tail.segments()).unwrap_or(u32::MAX);
-    BackupVerdict::WalMissing { files: files.take(NAMED).collect(), count }
+    BackupVerdict::WalMissing { files: files.take(NAMED).collect(), count, broken: None }
 }
 
 fn build_window(
@@ -177,7 +188,7 @@ fn build_window(
 pub(crate) mod tests {
     use std::ops::Range;
 
-    use pgherd_core::postgres::timeline::TimelineId;
+    use pgherd_core::postgres::{segment::Segment, timeline::TimelineId};
 
     use super::*;
     use crate::{store::fake::FakeStore, wal::segment_name};
@@ -220,6 +231,7 @@ pub(crate) mod tests {
         BackupVerdict::WalMissing {
             count: numbers.clone().count().try_into().unwrap(),
             files: numbers.map(name).collect(),
+            broken: None,
         }
     }
 
@@ -247,6 +259,19 @@ pub(crate) mod tests {
         let window = judge(&inventory, &promoted, Lsn(12 * SEGMENT)).window.expect("a window");
         assert_eq!((window.backups, window.latest_lsn, window.gap_count), (2, Some(Lsn(9 * SEGMENT)), 0));
         assert_eq!(judge(&inventory, &promoted, Lsn(13 * SEGMENT)).window, None);
+    }
+
+    #[tokio::test]
+    async fn a_break_counts_only_for_earlier_backups_whose_history_has_its_segment() {
+        let fake = place(3..10).await;
+        let inventory = Inventory::observe(&fake.connect().await, &fake.location()).await.unwrap();
+        let count = |(timeline, number)| {
+            let reset = WalBreak::of_reset(Segment { timeline: TimelineId(timeline), number, bytes: SEGMENT });
+            let exceptions = Exceptions { breaks: vec![reset], ..Exceptions::default() };
+            let judged = judge_with(&inventory, &exceptions, &TimelineHistory::root(TimelineId(1)), Lsn(10 * SEGMENT));
+            judged.window.map_or(0, |window| window.backups)
+        };
+        assert_eq!([(1, 2), (1, 6), (1, 8), (2, 8)].map(count), [2, 1, 0, 2]);
     }
 
     #[tokio::test]

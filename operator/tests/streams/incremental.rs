@@ -12,6 +12,7 @@ use std::{
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_backup::{
+    breaks::WalBreak,
     create::{BackupKind, BackupOptions, BackupOutcome, BackupProgress, IncrementalOptions, run_backup},
     prune::{PruneOptions, PruneOutcome, PrunePlan, apply_prune, plan_prune},
     restore::{
@@ -20,10 +21,13 @@ use pgherd_backup::{
     },
     store::ObjectStore,
 };
-use pgherd_core::backup::{
-    chain::{ChainError, ParentChoice},
-    record::{BackupLocation, ClusterLocation, INCREMENTAL_FORMAT},
-    retention::RetentionPolicy,
+use pgherd_core::{
+    backup::{
+        chain::{ChainError, ParentChoice},
+        record::{BackupLocation, ClusterLocation, INCREMENTAL_FORMAT},
+        retention::RetentionPolicy,
+    },
+    postgres::segment::Segment,
 };
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -279,4 +283,15 @@ async fn retention_never_breaks_a_chain() {
     assert_eq!(fixture.prune(1, &[]).await.backups, [full]);
     fixture.back_up(ParentChoice::Id("none".to_owned())).await;
     assert_eq!(fixture.prune(1, &[]).await.backups, [child.record.id, old[1].clone(), old[0].clone()]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_break_after_the_parent_makes_the_backup_a_full_one() {
+    let fixture = Fixture::start(Incrementals::Made).await;
+    let first = fixture.back_up(ParentChoice::Newest).await.record;
+    let later = Segment::at(first.timeline, first.stop_lsn, first.wal_segment_bytes);
+    let found = WalBreak { lsn: first.stop_lsn, ..WalBreak::of_reset(later) };
+    found.note(&fixture.store, &fixture.location).await.unwrap();
+    let second = fixture.back_up(ParentChoice::Newest).await;
+    assert_eq!(second.kind, BackupKind::Full(Some(format!("after the backup {}, {found}", first.id))));
 }

@@ -6,6 +6,7 @@
 
 mod dumped_databases;
 mod dumps;
+mod later_wal;
 mod list;
 mod prepared;
 mod prune;

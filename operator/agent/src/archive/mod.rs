@@ -15,6 +15,7 @@ pub mod owner;
 pub mod presence;
 pub mod push;
 pub mod put_back;
+mod reset;
 mod rival;
 mod scan;
 pub mod shared;

@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 use super::{
     kept::observe_ready,
     owner::{REMEDY, VALID, refuse_unmasked},
+    reset::note_if_reset,
     shared::{Conflict, Shared, connect, own_location, resolve},
     upload::{ArchiveWriter, Author},
 };
@@ -60,6 +61,13 @@ pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &s
         && known.at.elapsed() < VALID
     {
         return Err(Refusal::lasting(known.text.clone()));
+    }
+    if is_segment_name(name)
+        && let Err(refusal) = Box::pin(note_if_reset(agent, &store, &location, &file, name)).await
+    {
+        // The next try reads the credentials anew.
+        *shared.cached.lock().await = None;
+        return Err(refusal);
     }
     if begins_uploads && is_segment_name(name) {
         // Segments that are marked as ready are complete, and do not change any more.

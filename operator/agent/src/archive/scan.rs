@@ -191,7 +191,10 @@ fn disown(judgement: &mut Judgement) {
 /// The first missing segment of the oldest backup for which pg_wal still has it.
 fn find_mendable(agent: &Agent, judgement: &Judgement) -> Option<String> {
     let wanting = judgement.verdicts.iter().filter(|(id, _)| !judgement.own_wal_only.contains(id));
-    let mut first = wanting.filter_map(|(_, verdict)| verdict.gaps()?.0.first());
+    let mut first = wanting.filter_map(|(_, verdict)| match verdict {
+        BackupVerdict::WalMissing { files, broken: None, .. } => files.first(),
+        _ => None,
+    });
     first
         .find(|name| !name.ends_with(".history") && surely_exists(&agent.layout.pgdata.join("pg_wal").join(name)))
         .cloned()

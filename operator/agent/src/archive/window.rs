@@ -1,7 +1,11 @@
 //! When the primary looks at the store, and what it shows of that. It alone looks: the operator has no credentials. Between looks the
 //! end of the window follows the archiver.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use pgherd_core::{
     agent_api::{ArchiveStatus, BackupCheck, RestorableWindow, WindowEnd},
@@ -105,7 +109,8 @@ async fn look_if_due(agent: &Agent, looks: &mut ArchiveScans, writer: &Writer) {
     if looks.dismissal != agent.config().dismissal {
         (looks.dismissal, looks.due) = (agent.config().dismissal.clone(), None);
     }
-    let has_news = looks.awaited.is_some_and(|awaited| writer.archived > awaited);
+    let has_news = agent.archive.has_new_break.swap(false, Ordering::SeqCst)
+        || looks.awaited.is_some_and(|awaited| writer.archived > awaited);
     if !has_news && looks.due.is_some_and(|due| Instant::now() < due) {
         return;
     }

@@ -4,14 +4,18 @@
 //! The manifest (about 140 bytes per file) is in memory until the server has it, before any data flows; while the backup's own
 //! manifest is collected it is gone.
 
-use pgherd_core::backup::{
-    chain::{KindDecision, KindQuestion, ParentChoice, decide_backup_kind},
-    record::{BackupLocation, BackupRecord, ClusterLocation, ParentRecord},
+use pgherd_core::{
+    backup::{
+        chain::{KindDecision, KindQuestion, ParentChoice, decide_backup_kind},
+        record::{BackupLocation, BackupRecord, ClusterLocation, ParentRecord},
+    },
+    postgres::timeline::TimelineHistory,
 };
 use pgherd_encryption::keys::Keys;
 
 use super::{BackupError, begin::BackupIdentity};
 use crate::{
+    breaks::list_breaks,
     catalog::{CatalogError, read_record},
     recovery_plan::Inventory,
     restore::{RestoreError, RestoreLock, read_manifest},
@@ -80,6 +84,11 @@ pub(super) async fn find_parent(
         KindDecision::Incremental { parent, length } => (parent, length),
     };
     inventory.prove_backup(record).map_err(|error| describe(&error))?;
+    // The summaries of the changes since the parent are made from the WAL.
+    let breaks = list_breaks(store, location).await.map_err(|error| describe(&error))?;
+    if let Some(found) = breaks.iter().find(|found| found.stops(record, &TimelineHistory::root(identity.timeline))) {
+        return Err(format!("after the backup {}, {found}", record.id));
+    }
     let at = BackupLocation { cluster: location.clone(), backup_id: record.id.clone() };
     // As for a reader: whoever deletes backups looks for it after having said so. What the parent needs stays with it.
     let lock = RestoreLock::take(store, &at).await.map_err(|error| describe(&error))?;

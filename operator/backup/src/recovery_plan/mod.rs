@@ -1,5 +1,5 @@
 //! Whether a cluster can be recovered to a target from what its store holds, before anything is given up for it: by which
-//! backup, along which history, and with every WAL file in between. Writes nothing to the store.
+//! backup, along which history, and with every WAL file in between. A plan writes nothing to the store.
 
 mod branches;
 mod choice;
@@ -10,6 +10,7 @@ mod error;
 mod history;
 mod holdings;
 mod inventory;
+mod later_wal;
 mod left;
 mod outcome;
 mod outline;
@@ -50,6 +51,7 @@ pub use self::{
     error::ProofError,
     history::{end_history_at, read_history},
     inventory::Inventory,
+    later_wal::prove_later_wal,
     left::Branch,
     outcome::PlannedEnd,
     outline::{SourceScan, look_at_source},

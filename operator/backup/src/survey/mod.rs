@@ -23,6 +23,7 @@ use self::{
     segments::{KnownSegments, Place},
 };
 use crate::{
+    breaks::list_breaks,
     judge::{Exceptions, Judgement, judge_with},
     layout::ObjectKind,
     recovery_plan::{Branch, Inventory, ProofError},
@@ -67,7 +68,8 @@ impl Survey {
         survey.update_backups(place).await?;
         let segments = KnownSegments::adopt(place, listing).await.map_err(WalError::Store)?;
         survey.inventory.replace_segments(segments.readable(segment_bytes));
-        Ok(judge_with(&survey.inventory, &Exceptions { damaged, ..survey.backups.exceptions() }, history, archived))
+        let exceptions = Exceptions { damaged, ..survey.observe_exceptions(place).await? };
+        Ok(judge_with(&survey.inventory, &exceptions, history, archived))
     }
 
     /// Looks at the place and judges it. After a call that failed or was cancelled, the next one continues its listing.
@@ -83,7 +85,7 @@ impl Survey {
         let newest = self.inventory.found.backups.last();
         let newest = newest.map_or(end, |backup| find_position(backup.timeline, backup.stop_lsn, segment_bytes));
         self.segments.update(place, end, newest).await.map_err(WalError::Store)?;
-        let exceptions = self.backups.exceptions();
+        let exceptions = self.observe_exceptions(place).await?;
         loop {
             self.inventory.replace_segments(self.segments.readable(segment_bytes));
             let judgement = judge_with(&self.inventory, &exceptions, history, archived);
@@ -104,6 +106,10 @@ impl Survey {
     #[must_use]
     pub fn progress(&self) -> Option<u128> {
         self.segments.unfinished_at()
+    }
+
+    async fn observe_exceptions(&self, Place { store, location }: Place<'_>) -> Result<Exceptions, WalError> {
+        Ok(Exceptions { breaks: list_breaks(store, location).await?, ..self.backups.exceptions() })
     }
 
     /// The backups, and the histories from the oldest backup's on.

@@ -46,6 +46,7 @@ pub(super) fn build_judged(
         Ok(BackupVerdict::Gone(why)) => return build_status(old, &Report::Gone(why), old.observed_generation, now),
         Ok(BackupVerdict::Recovers) => (Some(true), "and to any time since".to_owned()),
         Ok(BackupVerdict::WalPending) => (unproven, "but the WAL behind it has not been archived yet".to_owned()),
+        Ok(BackupVerdict::WalMissing { broken: Some(why), .. }) => (Some(false), format!("but {why}")),
         Ok(BackupVerdict::WalMissing { files, .. }) => {
             (Some(false), format!("but the archive lacks {}", files.first().map_or("WAL", String::as_str)))
         }
@@ -84,7 +85,7 @@ mod tests {
         let first = completed();
         let good = here(&first, Some(BackupVerdict::Recovers));
         assert_eq!(flags(&good), (true, true));
-        let gap = BackupVerdict::WalMissing { files: vec!["00000002.history".to_owned()], count: 1 };
+        let gap = BackupVerdict::WalMissing { files: vec!["00000002.history".to_owned()], count: 1, broken: None };
         assert_eq!(flags(&here(&good, Some(gap))), (true, false));
         let gone = here(&good, None);
         assert_eq!((flags(&gone), is_open(&gone)), ((false, false), true));

@@ -58,7 +58,7 @@ const WARNINGS: [(&str, &str, &[Reason]); 17] = [
     (
         BACKUP_HEALTHY,
         "Observe",
-        &[Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase, Reason::BackupStalled],
+        &[Reason::BackupGone, Reason::WalMissing, Reason::WalDamaged, Reason::EarlierDatabase, Reason::BackupStalled],
     ),
     (MEMORY_SUFFICIENT, "Observe", &[Reason::MemoryShort]),
     (BACKUPS_KEPT, "Observe", &[Reason::BackupGone]),

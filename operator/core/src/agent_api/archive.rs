@@ -158,12 +158,15 @@ pub enum BackupVerdict {
     Recovers,
     /// To its own end: the WAL behind it has yet to be archived.
     WalPending,
-    /// Up to a gap.
+    /// Up to a gap, or to a break.
     WalMissing {
         /// The first files that are missing.
         files: Vec<String>,
         /// How many there are.
         count: u32,
+        /// Where and why a replay stops, if the one file is there but can't be replayed. Operators up to 0.9.0 take it for missing.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        broken: Option<String>,
     },
     /// Not along the present history.
     OffHistory,
@@ -176,7 +179,7 @@ impl BackupVerdict {
     #[must_use]
     pub fn gaps(&self) -> Option<(&[String], u32)> {
         match self {
-            Self::WalMissing { files, count } => Some((files, *count)),
+            Self::WalMissing { files, count, .. } => Some((files, *count)),
             _ => None,
         }
     }

@@ -1,7 +1,10 @@
 //! Why a backup was not found good, in a word and a sentence, and whether it is the backup's own fault. Pure.
 
 use pgherd_agent::postgres::sql::SqlError;
-use pgherd_backup::{catalog::CatalogError, dumps::DumpError, restore::RestoreError, store::StoreError, wal::WalError};
+use pgherd_backup::{
+    catalog::CatalogError, dumps::DumpError, recovery_plan::ProofError, restore::RestoreError, store::StoreError,
+    wal::WalError,
+};
 use pgherd_controllers::{job_api::verification::outcome::VerifyFailure, telemetry::error_chain};
 use pgherd_crds::Reason;
 
@@ -61,6 +64,11 @@ pub fn describe_failure(error: &VerifyError) -> VerifyFailure {
         VerifyError::Restore(error) => judge_restore(error),
         VerifyError::MissingWal(_) => (Reason::WalMissing.to_string(), Blame::Content),
         VerifyError::Wal { .. } => (Reason::WalDamaged.to_string(), Blame::Content),
+        VerifyError::LaterWal(error) => match &**error {
+            ProofError::Missing { .. } => (Reason::WalMissing.to_string(), Blame::Content),
+            ProofError::EndsEarly(_) | ProofError::History { .. } => (Reason::WalDamaged.to_string(), Blame::Content),
+            _ => (Reason::ArchiveUnreadable.to_string(), Blame::Circumstances),
+        },
         VerifyError::Archive(error) => match &**error {
             WalError::Store(error) => judge_store(error),
             _ => (Reason::ArchiveUnreadable.to_string(), Blame::Circumstances),

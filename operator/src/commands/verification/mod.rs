@@ -1,8 +1,9 @@
 //! Verification by restore: a backup comes back into scratch space, every file is checked, by pgherd and by pg_verifybackup, PostgreSQL
 //! starts on it without a network, replays the archive's WAL until it is consistent, and then pg_amcheck and the user's statements look at it.
+//! The WAL from the backup to the end of the archive is only read.
 //!
-//! A test restore reads the store and never writes to it but for the lock that every reader takes; the server that it starts archives
-//! nothing and listens on a unix socket alone.
+//! A test restore writes only its lock and the notes about breaks to the store. The server that it starts archives nothing, and listens on a
+//! unix socket alone.
 
 mod databases;
 pub mod dump;
@@ -27,7 +28,11 @@ use pgherd_agent::postgres::{
 use pgherd_backup::{
     dumps::DumpError,
     memory::observe_allowance,
-    restore::{RestoreError, RestoreOutcome, RestoreProgress, RestoreSettings, TablespacePlaces, restore_backup_with},
+    recovery_plan::{ProofError, prove_later_wal},
+    restore::{
+        BackupHold, RestoreError, RestoreOutcome, RestoreProgress, RestoreSettings, TablespacePlaces,
+        restore_backup_with,
+    },
     store::ObjectStore,
     wal::WalError,
 };
@@ -112,6 +117,9 @@ pub enum VerifyError {
         #[source]
         source: Box<WalError>,
     },
+    /// The backup is good, but no recovery from it reaches the end of the archive, or that is unknown.
+    #[error("checking the WAL after the backup")]
+    LaterWal(#[source] Box<ProofError>),
     /// The archive could not be read.
     #[error("looking at the archive")]
     Archive(#[source] Box<WalError>),
@@ -204,13 +212,24 @@ pub async fn verify_by_restore(
     trial: &Trial,
     cancel: CancellationToken,
 ) -> Result<Verified, VerifyError> {
+    // Retention must not delete the later WAL before it is read.
+    let hold = BackupHold::take(store, &trial.location).await?;
+    let verified = Box::pin(verify_held(store, trial, cancel)).await;
+    hold.release().await;
+    verified
+}
+
+async fn verify_held(store: &ObjectStore, trial: &Trial, cancel: CancellationToken) -> Result<Verified, VerifyError> {
     let began = Instant::now();
-    let (restored, (replayed, amcheck)) = restore_and_start(store, trial, cancel, async |server, _, replayed| {
-        let amcheck = server.check_relations().await?;
-        check_statements(trial, server).await?;
-        Ok((replayed, amcheck))
-    })
-    .await?;
+    let (restored, (replayed, amcheck)) =
+        restore_and_start(store, trial, cancel.clone(), async |server, _, replayed| {
+            let amcheck = server.check_relations().await?;
+            check_statements(trial, server).await?;
+            Ok((replayed, amcheck))
+        })
+        .await?;
+    let proven = cancel.run_until_cancelled(prove_later_wal(store, &trial.location.cluster, &restored.record)).await;
+    proven.ok_or(VerifyError::Cancelled)?.map_err(|error| VerifyError::LaterWal(Box::new(error)))?;
     let seconds = began.elapsed().as_secs_f64();
     Ok(Verified { record: restored.record, files: restored.files, bytes: restored.bytes, replayed, amcheck, seconds })
 }

@@ -13,7 +13,7 @@ pub mod tails;
 use std::{
     collections::BTreeSet,
     error::Error,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
 };
 
 use jiff::Timestamp;
@@ -132,6 +132,8 @@ pub struct Archive {
     pub(crate) owner: tokio::sync::Mutex<Option<OwnerFinding>>,
     pub(crate) rival: tokio::sync::Mutex<Option<RivalFinding>>,
     pub(crate) looks: tokio::sync::Mutex<ArchiveScans>,
+    /// This agent has noted a break in the WAL since the last look began.
+    pub(crate) has_new_break: AtomicBool,
     /// Whether the cluster can be restored in place.
     pub(crate) restore_check: Arc<Inquiry<RestoreQuestion, RestoreAnswer>>,
     /// How far the last search for a recovery's target has come.
@@ -162,6 +164,7 @@ impl Default for Archive {
             owner: tokio::sync::Mutex::default(),
             rival: tokio::sync::Mutex::default(),
             looks: tokio::sync::Mutex::default(),
+            has_new_break: AtomicBool::default(),
             restore_check: Arc::default(),
             search: pgherd_backup::recovery_plan::SearchLog::default(),
             damaged_backups: DamagedBackups::default(),

@@ -32,7 +32,7 @@ const FIRST_BACKUP_WITHIN: SignedDuration = SignedDuration::from_hours(25);
 /// The value of [`keys::EARLIER_DATABASE`].
 const DISMISS: &str = "dismiss";
 /// Reasons that only a look at the store gives or ends.
-const OF_A_LOOK: [Reason; 3] = [Reason::BackupGone, Reason::WalMissing, Reason::EarlierDatabase];
+const OF_A_LOOK: [Reason; 4] = [Reason::BackupGone, Reason::WalMissing, Reason::WalDamaged, Reason::EarlierDatabase];
 
 /// When it was made, and its name. A copy of a Backup object was created after it was completed. A Backup that was made in the future
 /// counts as the oldest, or else it would hide all later ones.
@@ -180,6 +180,12 @@ fn find_look<'a>(input: &'a StatusInput<'_>) -> Option<&'a ArchiveScan> {
 fn find_loss(input: &StatusInput<'_>, look: &ArchiveScan) -> Option<(Reason, String)> {
     let (reason, what) = match &look.newest {
         Some(BackupVerdict::Gone(why)) => (Reason::BackupGone, format!("the newest backup is not restorable: {why}")),
+        Some(BackupVerdict::WalMissing { broken: Some(why), .. }) => {
+            let message = format!(
+                "no backup recovers to the present, because {why}. Earlier times can still be restored. Make a full backup"
+            );
+            return Some((Reason::WalDamaged, message));
+        }
         Some(BackupVerdict::WalMissing { files, .. }) => {
             (Reason::WalMissing, format!("no backup recovers to the present: the archive lacks {}", files.first()?))
         }

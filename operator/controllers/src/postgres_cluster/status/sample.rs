@@ -33,7 +33,9 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         status.standby.as_ref().and_then(|standby| standby.reached_time.as_ref()?.parse::<Timestamp>().ok());
     let loss = status
         .condition(BACKUP_HEALTHY)
-        .filter(|is| is.reason == Reason::BackupGone || is.reason == Reason::WalMissing)
+        .filter(|is| {
+            matches!(Reason::parse(&is.reason), Some(Reason::BackupGone | Reason::WalMissing | Reason::WalDamaged))
+        })
         .or_else(|| status.condition(BACKUPS_KEPT));
     ClusterSample {
         namespace: cluster.namespace.clone(),

@@ -51,7 +51,7 @@ fn look(round: &mut Round, place: &str, newest: Option<BackupVerdict>) {
 fn what_the_store_has_lost_is_in_attention_whatever_the_backup_object_says() {
     let mut round = round();
     round.observed.backups = vec![backup("own", 4, "web", 1)];
-    let gap = BackupVerdict::WalMissing { files: vec!["000000010000000000000007".to_owned()], count: 1 };
+    let gap = BackupVerdict::WalMissing { files: vec!["000000010000000000000007".to_owned()], count: 1, broken: None };
     for (place, newest, attention, backups) in [
         ("web", Some(BackupVerdict::WalPending), Some("NoBackup"), None),
         ("web", Some(BackupVerdict::Recovers), None, Some(1)),
