@@ -133,7 +133,7 @@ reasons! {
         "repair the source's object store, or correct `spec.bootstrap.recovery.from`: `kubectl edit pgc CLUSTER`"
         or "if the source is lost, promote the standby: `kubectl pgherd take-over CLUSTER`" losing "the commits that the standby has not replayed",
         "standby.md#when-the-standby-stands-still";
-    SourceWalMissing => NeedsYou, "the source's archive has a gap, and no backup from after it",
+    SourceWalMissing => NeedsYou, "the source's archive has a gap or a break, and no backup from after it",
         "make a backup of the source: `kubectl pgherd backup NAME`", "standby.md#when-the-standby-stands-still";
     SourceReplaced => NeedsYou, "the source has become another database, as after a major upgrade",
         "delete the standby and its volumes, and create it again: `kubectl delete pgc CLUSTER`", "standby.md#when-the-standby-stands-still";

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use pgherd_backup::{
+    breaks::WalBreak,
     recovery_plan::{SourceScan, look_at_source},
     store::ObjectStore,
 };
@@ -46,6 +47,8 @@ pub struct SourceWatch {
     busy_since: Option<Instant>,
     /// Where the last segment began at the last look that succeeded.
     pub(crate) last_archived_segment: Option<Lsn>,
+    /// The last break that a look has found at the position of the replay.
+    broken: Option<WalBreak>,
     /// When a new copy may be tried again, and why the last one failed.
     pub(crate) failed_copy: Option<(Instant, String)>,
 }
@@ -74,6 +77,27 @@ impl SourceWatch {
         self.last.as_ref().filter(|last| last.location == *location).map(|last| &last.found)
     }
 
+    /// The break that keeps the replay at this position.
+    pub(crate) fn find_break(&self, reached: Lsn) -> Option<&WalBreak> {
+        self.broken.as_ref().filter(|broken| broken.lsn == reached)
+    }
+
+    /// Looks once more, for at most `time_limit`, if the replay has ended within a segment that the archive has.
+    pub(crate) async fn look_for_break(&mut self, reached: Lsn, time_limit: Duration) {
+        let is_within = |last: &&Scan<Result<SourceScan, _>>| {
+            last.found.as_ref().is_ok_and(|it| it.outline.has_segment_of(reached))
+        };
+        if let Some(location) = self.last.as_ref().filter(is_within).map(|last| last.location.clone()) {
+            self.begin(location, Some(reached));
+            self.collect(time_limit).await;
+        }
+    }
+
+    fn begin(&mut self, location: ClusterLocation, stands_at: Option<Lsn>) {
+        let found = AbortOnDropHandle::new(tokio::spawn(look(location.clone(), stands_at)));
+        self.running = Some(Scan { location, began: Instant::now(), found });
+    }
+
     /// The last look began after the last call of [`Self::urge`].
     pub(crate) fn is_recent(&self) -> bool {
         self.last.as_ref().is_some_and(|last| Some(last.began) >= self.urged_at)
@@ -94,7 +118,8 @@ impl SourceWatch {
         let Some(running) = &mut self.running else { return false };
         let Ok(ended) = timeout(time_limit, &mut running.found).await else { return false };
         let found = ended.unwrap_or_else(|error| Err(describe_chain(&error)));
-        if let Ok(SourceScan { outline, .. }) = &found {
+        if let Ok(SourceScan { outline, broken, .. }) = &found {
+            self.broken = broken.clone().or(self.broken.take());
             let last = outline.end().checked_sub(1).map(|number| Lsn(number * outline.segment_bytes));
             let before = std::mem::replace(&mut self.last_archived_segment, last);
             // A replay that has waited for an idle source stands still only from when its next segment is there.
@@ -129,14 +154,16 @@ impl SourceWatch {
             || (has_suspicion && self.standstill_at(now) > self.standstill());
         let begins = is_due && self.running.as_ref().is_none_or(|running| running.location != *location);
         if begins {
-            let found = AbortOnDropHandle::new(tokio::spawn(look(location.clone())));
-            self.running = Some(Scan { location: location.clone(), began: now, found });
+            let stands_at = self.standing.map(|(lsn, _)| lsn).filter(|_| self.standstill_at(now) > Standstill::None);
+            self.begin(location.clone(), stands_at);
         }
         begins
     }
 }
 
-async fn look(location: ClusterLocation) -> Result<SourceScan, String> {
+async fn look(location: ClusterLocation, stands_at: Option<Lsn>) -> Result<SourceScan, String> {
     let store = ObjectStore::connect(&location.store).await.map_err(|error| describe_chain(&error))?;
-    Box::pin(look_at_source(&store.with_short_timeouts(), &location)).await.map_err(|error| describe_chain(&error))
+    Box::pin(look_at_source(&store.with_short_timeouts(), &location, stands_at))
+        .await
+        .map_err(|error| describe_chain(&error))
 }

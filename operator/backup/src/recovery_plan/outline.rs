@@ -1,4 +1,4 @@
-//! What a standby needs to know of the archive that it follows, from one look. It reads no segment.
+//! What a standby needs to know of the archive that it follows, from one look.
 
 use std::ops::Range;
 
@@ -6,11 +6,15 @@ use jiff::Timestamp;
 use pgherd_core::{
     backup::record::{BackupRecord, ClusterLocation},
     cluster::standby::following::ArchiveOutline,
-    postgres::timeline::{TimelineHistory, TimelineId},
+    postgres::{
+        lsn::Lsn,
+        timeline::{TimelineHistory, TimelineId},
+    },
 };
 
-use super::{Inventory, ProofError, reach::Segments};
+use super::{EndCause, Inventory, ProofError, continuity::ArchivedWal, reach::Segments};
 use crate::{
+    breaks::WalBreak,
     catalog::{find_systems, list_readable},
     notes::Notes,
     store::ObjectStore,
@@ -24,13 +28,19 @@ pub struct SourceScan {
     /// Another database system of the same name whose newest backup is newer than all of this one, and when that backup began.
     pub successor: Option<(String, Timestamp)>,
     pub notes: Notes,
+    /// The break at which the replay stood when the look began.
+    pub broken: Option<WalBreak>,
 }
 
-/// Looks at the archive of one database system.
+/// Looks at the archive of one database system. It reads segments only to find out whether a replay `stands_at` a break.
 ///
 /// # Errors
 /// [`ProofError`] if the store fails, or has no backup of that system.
-pub async fn look_at_source(store: &ObjectStore, location: &ClusterLocation) -> Result<SourceScan, ProofError> {
+pub async fn look_at_source(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    stands_at: Option<Lsn>,
+) -> Result<SourceScan, ProofError> {
     let inventory = Inventory::observe(store, location).await?;
     inventory.found.skip_unreadable()?;
     let history = inventory.find_history(None)?;
@@ -41,7 +51,8 @@ pub async fn look_at_source(store: &ObjectStore, location: &ClusterLocation) -> 
     let timelines = [history.timeline].into_iter().chain(history.ancestors.iter().rev().map(|entry| entry.timeline));
     let history_files =
         timelines.filter_map(|timeline| Some((timeline, inventory.histories.content(timeline)?.to_vec())));
-    Ok(SourceScan {
+    let mut scan = SourceScan {
+        broken: None,
         history_files: history_files.filter(|(timeline, _)| timeline.0 > 1).collect(),
         successor: find_successor(store, location, find_newest_start(&inventory.found.backups)).await?,
         notes: Notes::observe(store, location).await?,
@@ -51,9 +62,18 @@ pub async fn look_at_source(store: &ObjectStore, location: &ClusterLocation) -> 
             oldest_backup: oldest.start_lsn,
             newest_backup: newest.start_lsn,
             segment_bytes,
-            history,
+            history: history.clone(),
         },
-    })
+    };
+    if let Some(position) = stands_at.filter(|position| scan.outline.has_segment_of(*position)) {
+        // The link of the next record can only be checked if the archive still has the record before it.
+        let earlier = Lsn(position.0.saturating_sub(1) / segment_bytes * segment_bytes);
+        let stop_lsn = if scan.outline.has_segment_of(earlier) { earlier } else { position };
+        let reach = inventory.route_along(history).reach(&BackupRecord { stop_lsn, ..oldest.clone() }, None);
+        let found = ArchivedWal { store, location, reach: &reach }.find_break(position..position).await?;
+        scan.broken = found.filter(|end| end.cause == EndCause::Break).map(|end| WalBreak { lsn: position, ..end.at });
+    }
+    Ok(scan)
 }
 
 /// The segment in which a timeline was left counts only under the next timeline's name.
@@ -94,8 +114,6 @@ async fn find_successor(
 
 #[cfg(test)]
 mod tests {
-    use pgherd_core::postgres::lsn::Lsn;
-
     use super::*;
 
     #[test]

@@ -189,6 +189,9 @@ async fn promote(session: &Session, standby: &Value, demand: Demand) -> Result<V
 }
 
 fn finish(session: &Session, promoted: &Value) -> Result<i32> {
+    for difference in promoted.items("status.recovery.differences").iter().filter_map(Value::as_str) {
+        terminal::warn(&format!("Note: {difference}."));
+    }
     session.say(&format!(
         "Remove spec.bootstrap from the manifest of {}, which is no longer a standby.",
         promoted.name()

@@ -16,7 +16,8 @@ use pgherd_core::{
 use super::{
     copy::{copy_anew, plan},
     describe_other_database,
-    follow::{name_archived, stop_server},
+    finding::name_archived,
+    follow::stop_server,
     locate_source,
     own_end::{LastWal, observe_last_wal},
     promoted::refuse_promoted,
@@ -53,7 +54,7 @@ pub async fn adopt(agent: &Agent, system_id: &str) -> Result<(), StepError> {
         let why = describe_other_database(system_id, &source.system_id);
         return Err(StepError::Plan { what: "this instance can't follow the source", why });
     }
-    let outline = Box::pin(look_at_source(&store, &source)).await.map_err(|error| not_yet(&error))?.outline;
+    let outline = Box::pin(look_at_source(&store, &source, None)).await.map_err(|error| not_yet(&error))?.outline;
     let control = agent.server.postgres.control().await?;
     // After a crash, pages can be newer than the position in pg_control.
     let is_clean = control.shut_down_as_primary || (control.shut_down && control.lsn > control.checkpoint);

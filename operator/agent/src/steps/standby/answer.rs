@@ -3,13 +3,13 @@
 use pgherd_core::{
     agent_api::{Demand, FollowerStage, Verdict},
     cluster::standby::{
-        demand::{has_replayed, judge_time, judge_token},
+        demand::{has_replayed, judge_time, judge_time_at_break, judge_token},
         following::ArchiveOutline,
     },
     postgres::handover_token::HandoverToken,
 };
 
-use super::{follow::name_archived, locate_source, record::Followed, token::explain_used};
+use super::{finding::name_archived, locate_source, record::Followed, token::explain_used};
 use crate::state::{agent::Agent, error::StepError, source_watch::SourceWatch};
 
 /// The way on when the end of the source's WAL can't be had.
@@ -23,7 +23,10 @@ pub(super) fn judge(
 ) -> Result<Verdict, StepError> {
     let is_following = followed.stage == FollowerStage::Following;
     let verdict = match demand {
-        Demand::Reached(time) => judge_time(*time, &followed.reached),
+        Demand::Reached(time) => match watch.find_break(followed.reached.lsn).filter(|_| is_following) {
+            Some(broken) => judge_time_at_break(*time, &followed.reached, &broken.to_string()),
+            None => judge_time(*time, &followed.reached),
+        },
         Demand::Handover(token) if is_following => judge_handover(agent, followed, watch, token)?,
         Demand::Handover(token) if followed.handover.as_ref() == Some(token) && followed.reached.lsn >= token.end() => {
             Verdict::Met
@@ -66,6 +69,9 @@ fn judge_handover(
     agent.archive.feed.set_last_segment(accepted.zip(agent.server.last_sample().map(|sample| sample.segment_bytes)));
     if verdict != Verdict::Met || has_replayed(token, &followed.reached) {
         return Ok(verdict);
+    }
+    if let Some(broken) = watch.find_break(followed.reached.lsn) {
+        return Ok(Verdict::Pending(format!("{broken}. {OR_ACCEPT_LOSS}")));
     }
     let missing = found.and_then(|found| find_missing(&found.as_ref().ok()?.outline, followed, token));
     Ok(Verdict::Pending(match missing {

@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use pgherd_backup::{recovery_plan::SourceScan, wal::segment_name};
+use pgherd_backup::recovery_plan::SourceScan;
 use pgherd_core::{
     agent_api::{Demand, FollowerStage, Phase, Reached, Trouble, TroubleKind, Verdict},
-    backup::record::ClusterLocation,
-    cluster::standby::following::{ArchiveOutline, Course, Standstill, decide_following},
-    postgres::lsn::Lsn,
+    cluster::standby::following::{Course, Standstill, decide_following},
 };
 use tokio::time::Instant;
 
@@ -15,6 +13,7 @@ use super::{
     answer::judge,
     copy::copy_anew,
     find_demand,
+    finding::{Finding, describe, describe_break, describe_stuck, describe_unreadable},
     histories::{place_histories, remove_histories_above},
     locate_source,
     record::Followed,
@@ -42,16 +41,6 @@ const COPY_PAUSE: Duration = Duration::from_secs(600);
 
 /// A look that ends within this time is used at once.
 const QUICK_LOOK: Duration = Duration::from_millis(400);
-
-/// What a turn has found.
-#[derive(Default)]
-pub(super) struct Finding {
-    trouble: Option<Trouble>,
-    /// Why the data must be replaced by a new copy.
-    outdated: Option<String>,
-    /// The source has discarded some of this data on purpose.
-    is_abandoned: bool,
-}
 
 /// One turn.
 pub async fn follow(agent: &Agent) -> Result<(), StepError> {
@@ -167,7 +156,8 @@ pub(super) async fn advance(
         Some(Ok(look)) => {
             let (mine, lsn) = (observe_history(&agent.layout.pgdata, followed.reached.timeline), followed.reached.lsn);
             let course = decide_following(&look.outline, &mine, lsn, watch.standstill());
-            has_suspicion = decide_following(&look.outline, &mine, lsn, Standstill::Long) != Course::Follow;
+            has_suspicion = decide_following(&look.outline, &mine, lsn, Standstill::Long) != Course::Follow
+                || look.outline.has_segment_of(lsn);
             if !matches!(course, Course::Abandoned(_)) {
                 switch_history(agent, followed, look).await?;
             }
@@ -175,7 +165,10 @@ pub(super) async fn advance(
             if look.outline.segment_of(lsn) + 1 >= look.outline.end() {
                 agent.archive.hold_backup(None);
             }
-            finding = describe(course, look, &followed.reached);
+            finding = match watch.find_break(lsn).filter(|_| !matches!(course, Course::Abandoned(_))) {
+                Some(broken) => describe_break(broken, &look.outline),
+                None => describe(course, look, &followed.reached),
+            };
             interval = if course == Course::Follow && finding.trouble.is_none() { USUALLY } else { SOON * 4 };
         }
     }
@@ -186,7 +179,8 @@ pub(super) async fn advance(
     if watch.begin_if_due(&location, interval, has_suspicion) && watch.collect(QUICK_LOOK).await {
         agent.wake.notify_one();
     }
-    let failure = agent.archive.feed.failure().map(|error| describe_unreadable(&location, &error));
+    let failure = agent.archive.feed.failure().filter(|_| watch.find_break(followed.reached.lsn).is_none());
+    let failure = failure.map(|error| describe_unreadable(&location, &error));
     finding.trouble = failure.or(finding.trouble).or_else(|| watch.is_blocked().then(describe_stuck));
     Ok(finding)
 }
@@ -276,59 +270,4 @@ async fn switch_history(agent: &Agent, followed: &mut Followed, look: &SourceSca
     place_histories(&agent.layout.pgdata, followed.reached.timeline, &look.history_files)?;
     followed.history = new.clone();
     Ok(followed.write(&agent.layout.pgdata)?)
-}
-
-fn describe(course: Course, look: &SourceScan, reached: &Reached) -> Finding {
-    let outline = &look.outline;
-    let name = |start: Lsn| name_archived(outline, outline.segment_of(start));
-    let trouble = |kind, message| Finding { trouble: Some(Trouble { kind, message }), ..Finding::default() };
-    let is_abandoned = matches!(course, Course::Abandoned(_));
-    let outdated = |why| Finding { trouble: None, outdated: Some(why), is_abandoned };
-    match (course, look.successor.as_ref().filter(|(_, since)| *since > reached.time)) {
-        (Course::Abandoned(fork), _) => outdated(format!(
-            "the source has abandoned the WAL after {fork}, which this instance has replayed, and goes on with timeline {}",
-            outline.history.timeline.0
-        )),
-        (Course::WalGone(start), _) => {
-            outdated(format!("the source's archive no longer has the WAL segment {}", name(start)))
-        }
-        (Course::WalMissing(start), _) => trouble(
-            TroubleKind::WalMissing,
-            format!(
-                "the source's archive lacks the WAL segment {}. Make a backup of the source, and the standby copies it",
-                name(start)
-            ),
-        ),
-        (Course::Stuck, _) => Finding { trouble: Some(describe_stuck()), ..Finding::default() },
-        (Course::Follow, Some((system_id, _))) => trouble(
-            TroubleKind::SourceReplaced,
-            format!(
-                "the source's newest backups are of another database, as after a major upgrade. To follow that one, delete the standby \
-                 and its PersistentVolumeClaims, and create it again with spec.bootstrap.recovery.from.systemId \"{system_id}\""
-            ),
-        ),
-        (Course::Follow, None) if look.notes.has_source_left(outline) => trouble(
-            TroubleKind::SourceMoved,
-            "the source no longer writes to this archive. Name its present object store in spec.bootstrap.recovery.from".to_owned(),
-        ),
-        (Course::Follow, None) => Finding::default(),
-    }
-}
-
-/// The file that has the segment of this number on the archive's history.
-pub(super) fn name_archived(outline: &ArchiveOutline, number: u64) -> String {
-    let (start, bytes) = (number * outline.segment_bytes, outline.segment_bytes);
-    segment_name(outline.history.timeline_at(Lsn(start + bytes - 1)), Lsn(start), bytes)
-}
-
-fn describe_unreadable(location: &ClusterLocation, error: &str) -> Trouble {
-    Trouble {
-        kind: TroubleKind::ArchiveUnreadable,
-        message: format!("the source's archive {} can't be read: {error}", location.place()),
-    }
-}
-
-fn describe_stuck() -> Trouble {
-    let message = "PostgreSQL has replayed no WAL for over a minute, although it has some. The replay may be paused, or a query may block it";
-    Trouble { kind: TroubleKind::ReplayStalled, message: message.to_owned() }
 }

@@ -5,6 +5,7 @@ pub mod adopt;
 mod answer;
 pub mod copy;
 pub mod departure;
+mod finding;
 pub mod follow;
 pub(crate) mod histories;
 pub mod join;

@@ -51,7 +51,7 @@ async fn has_new_archive(agent: &Agent, system_id: &str) -> bool {
 async fn prove_descent(source: &ClusterLocation, origin: &str) -> Result<(), String> {
     let unreadable = |why: String| format!("The source's archive can't be read: {why}");
     let store = ObjectStore::connect(&source.store).await.map_err(|error| unreadable(describe_chain(&error)))?;
-    let look = Box::pin(look_at_source(&store.with_short_timeouts(), source)).await;
+    let look = Box::pin(look_at_source(&store.with_short_timeouts(), source, None)).await;
     let histories = look.map_err(|error| unreadable(describe_chain(&error)))?.history_files;
     match histories.iter().any(|(_, text)| String::from_utf8_lossy(text).contains(origin)) {
         true => Ok(()),

@@ -60,16 +60,16 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
     if followed.stage == FollowerStage::Following {
         advance(agent, &mut followed, &mut watch).await?;
     }
-    // Without renewals the operator chooses again.
-    if let Verdict::Pending(why) | Verdict::Refused(why) = judge(agent, &mut followed, &watch, &demand)? {
-        agent.lease.disarm().map_err(LeaseError::Fencer)?;
-        return Err(StepError::NotYet(why));
-    }
+    require_met(agent, &mut followed, &watch, &demand)?;
     renew(agent, register.term).await?;
     agent.lease.prepare(register.term)?;
     if followed.stage == FollowerStage::Following {
         if matches!(demand, Demand::Reached(_)) {
             replay_the_rest(agent, &mut followed, &mut watch).await?;
+            watch.look_for_break(followed.reached.lsn, STORE_TIMEOUT).await;
+            if watch.find_break(followed.reached.lsn).is_some() {
+                require_met(agent, &mut followed, &watch, &demand)?;
+            }
         }
         if let Demand::Handover(token) = &demand {
             use_token(agent, &mut followed, token).await.inspect_err(|_| watch.urge())?;
@@ -83,6 +83,13 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
     agent.board.update(|status| status.source = Some(report));
     agent.wake.notify_one();
     Ok(())
+}
+
+fn require_met(agent: &Agent, followed: &mut Followed, watch: &SourceWatch, demand: &Demand) -> Result<(), StepError> {
+    let (Verdict::Pending(why) | Verdict::Refused(why)) = judge(agent, followed, watch, demand)? else { return Ok(()) };
+    // Without renewals the operator chooses again.
+    agent.lease.disarm().map_err(LeaseError::Fencer)?;
+    Err(StepError::NotYet(why))
 }
 
 /// Replays whatever the source's archive still offers, also on a timeline that is new.
@@ -123,6 +130,9 @@ async fn replay_the_rest(agent: &Agent, followed: &mut Followed, watch: &mut Sou
 
 /// Says so if the source's archive was seen to have WAL beyond the position of the promotion.
 fn describe_unreplayed(followed: &Followed, watch: &SourceWatch) -> Option<String> {
+    if let Some(broken) = watch.find_break(followed.reached.lsn) {
+        return Some(format!("the source's later commits are missing, because {broken}"));
+    }
     let (reached, last) = (followed.reached.lsn, watch.last_archived_segment?);
     (reached <= last).then(|| {
         format!("the source's archive has WAL after {reached} that the standby could not replay, so the commits in it are missing")

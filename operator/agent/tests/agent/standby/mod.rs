@@ -1,5 +1,6 @@
 //! A standby cluster: instances that replay the archive of another cluster until they are promoted.
 
+mod breaks;
 mod copies;
 mod following;
 mod idle;

@@ -131,7 +131,7 @@ async fn a_standby_learns_that_its_source_has_left_the_archive() {
         south.cluster.config.store = Some(next);
         south.deliver(&[&primary]);
         loop {
-            let look = look_at_source(&store, &archive).await.unwrap();
+            let look = look_at_source(&store, &archive, None).await.unwrap();
             if look.notes.has_source_left(&look.outline) == has_left {
                 return;
             }

@@ -25,6 +25,19 @@ pub fn judge_time(wanted: Timestamp, reached: &Reached) -> Verdict {
     ))
 }
 
+/// Judges `promote.reached` for a follower that stands at a break in the WAL. The archive has later commits, so an earlier time does not
+/// show that the user knows of their loss. The status has the reached time in whole seconds.
+#[must_use]
+pub fn judge_time_at_break(wanted: Timestamp, reached: &Reached, broken: &str) -> Verdict {
+    if wanted <= reached.time && wanted.as_second() == reached.time.as_second() {
+        return Verdict::Met;
+    }
+    Verdict::Pending(format!(
+        "{broken}. To accept the loss of all later commits, set promote.reached to {}. To stay a standby, remove promote",
+        reached.time
+    ))
+}
+
 /// Judges whether a token may be replayed: it must be the end of all that the follower and the archive know.
 #[must_use]
 pub fn judge_token(token: &HandoverToken, system_id: &str, reached: &Reached, archive: &ArchiveOutline) -> Verdict {

@@ -69,6 +69,12 @@ impl ArchiveOutline {
         self.segments.iter().find(|run| run.contains(&number)).map_or(number, |run| run.end)
     }
 
+    /// Whether the segment that holds `lsn` is archived.
+    #[must_use]
+    pub fn has_segment_of(&self, lsn: Lsn) -> bool {
+        self.segments.iter().any(|run| run.contains(&self.segment_of(lsn)))
+    }
+
     /// The archive does not tell whether its newest timeline descends from `timeline`, because it lacks a history file. A backup can
     /// arrive before that file.
     #[must_use]

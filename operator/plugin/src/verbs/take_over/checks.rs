@@ -39,7 +39,15 @@ pub(super) fn find_reached(standby: &Value) -> Result<Timestamp> {
 }
 
 pub(super) fn describe_reached(standby: &Value, now: &Zoned) -> String {
-    format!("{} has {}.", standby.name(), describe_progress(standby, now).unwrap_or_default())
+    let trouble = standby
+        .condition(STANDBY, "False")
+        .map(|it| format!(" It does not follow its source: {}.", it.text("message")));
+    format!(
+        "{} has {}.{}",
+        standby.name(),
+        describe_progress(standby, now).unwrap_or_default(),
+        trouble.unwrap_or_default()
+    )
 }
 
 /// A retirement can't be undone, so the source is stopped only if this standby can take its token at once.

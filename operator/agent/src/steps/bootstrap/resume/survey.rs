@@ -58,7 +58,7 @@ pub(super) async fn survey(
 
     let location = folder.locate(&current.system_id);
     let owner = owner.ok_or_else(|| Obstacle::Unrestorable(format!("{} has no {OWNER_NAME}", location.place())))?;
-    let look = look_at_source(&folder.store, &location).await.map_err(unrestorable)?;
+    let look = look_at_source(&folder.store, &location, None).await.map_err(unrestorable)?;
     validate_history(&look.outline)?;
     if look.notes.has_source_left(&look.outline) {
         Doubt::Moved.settle(settings)?;

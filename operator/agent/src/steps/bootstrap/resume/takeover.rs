@@ -65,7 +65,7 @@ impl Takeover<'_> {
     /// The archive has this owner, and no WAL and no backup that the restore has not seen.
     async fn validate_archive(&self, owner: &Owner) -> Result<(), StepError> {
         let (store, location) = (&self.folder.store, &self.estate.plan.location.cluster);
-        if Box::pin(look_at_source(store, location)).await.map_err(failed)?.outline != self.estate.archive {
+        if Box::pin(look_at_source(store, location, None)).await.map_err(failed)?.outline != self.estate.archive {
             return Err(start_over("the archive has changed"));
         }
         if read_owner(store, location).await.map_err(failed)?.as_ref() != Some(owner) {
