@@ -376,6 +376,8 @@ reasons! {
         "read its log: `kubectl logs POD -c postgres`; if the replication slot was lost, raise `max_slot_wal_keep_size`";
     CorruptSource => NeedsYou, "a page of the instance that was backed up has failed its checksum",
         "rebuild that instance: `kubectl pgherd rebuild CLUSTER POD`";
+    TablespaceFound => NeedsYou, "somebody has created a tablespace, for which instances have no place",
+        "move its tables and indexes to `pg_default`, drop it, and then make a backup: `kubectl pgherd backup CLUSTER`", "restore.md#tablespaces";
     RestorableByHand => NeedsYou, "the backup has tablespaces or another encryption key, so a cluster can't restore it",
         "restore it by hand with `pgherd restore`", "backup-by-hand.md";
     AmcheckFailed | VerifyBackupFailed | ServerFailed => NeedsYou, "a test restore found damage",

@@ -14,7 +14,7 @@ use crate::{
     archive::{barrier::pass_archive_barrier, owner::validate_own, put_back::put_back, shared::own_location},
     base::causes::describe_chain,
     state::agent::Agent,
-    volume::observe_room,
+    volume::{observe_room, tablespaces::has_tablespaces},
 };
 
 /// The answer, or that it is being looked at.
@@ -39,6 +39,7 @@ async fn check(agent: &Agent, question: &RestoreQuestion) -> Result<RestoreAnswe
         failed: agent.archive.damaged_backups.list(),
         timeline: question.timeline,
         present: observe_present(agent).await?,
+        is_beside_tablespaces: has_tablespaces(&agent.layout).map_err(|error| describe_chain(&error))?,
         room: observe_room(&agent.layout.volume).map(|room| room.free),
         search: agent.archive.search.clone(),
         ..RecoveryQuestion::new(question.target.clone(), Timestamp::now())

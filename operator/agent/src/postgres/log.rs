@@ -4,6 +4,7 @@
 use std::{
     io::Write,
     os::fd::AsFd,
+    path::PathBuf,
     sync::{
         Arc, Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -110,6 +111,12 @@ impl LogWatch {
     pub fn last_fatal(&self) -> Option<String> {
         // The other processes end with errors of their own after a PANIC.
         lock(&self.first_panic).clone().or_else(|| lock(&self.last_fatal).clone())
+    }
+
+    /// The folder that the replay of a `CREATE TABLESPACE` has not found, in the words of `tablespace.c`.
+    #[must_use]
+    pub fn missing_tablespace(&self) -> Option<PathBuf> {
+        Some(self.last_fatal()?.split_once("directory \"")?.1.strip_suffix("\" does not exist")?.into())
     }
 
     /// The server could not start, because the WAL with its last checkpoint is missing or damaged.

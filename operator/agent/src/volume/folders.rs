@@ -189,7 +189,7 @@ pub fn is_without_wal(pgdata: &Path) -> bool {
 }
 
 /// The name of every kind of data directory begins like that of PGDATA.
-fn is_data_directory(folder: &Path) -> bool {
+pub(super) fn is_data_directory(folder: &Path) -> bool {
     name_of(folder).starts_with(Kind::Data.name())
 }
 

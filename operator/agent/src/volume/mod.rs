@@ -18,6 +18,7 @@ pub mod pgdata;
 pub mod removal;
 mod room;
 pub mod stored;
+pub mod tablespaces;
 pub mod tail_copies;
 pub mod upgrade;
 pub mod upgrade_record;

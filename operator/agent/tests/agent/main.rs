@@ -52,6 +52,7 @@ mod standby;
 mod store_outage;
 mod support;
 mod switchover;
+mod tablespaces;
 mod takeover_times;
 mod tasks;
 mod timelines;

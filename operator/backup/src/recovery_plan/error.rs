@@ -155,6 +155,11 @@ pub enum ProofError {
         /// Their OIDs, and where they were.
         names: Vec<String>,
     },
+    #[error(
+        "the WAL up to the target creates a tablespace, and its replay would overwrite the files of the present data. Restore into a \
+         new cluster, or choose a target before the tablespace was created"
+    )]
+    TablespaceInUse,
     /// The files are there, but a replay does not get through them.
     #[error(transparent)]
     EndsEarly(#[from] EarlyEnd),

@@ -85,6 +85,8 @@ pub struct RecoveryQuestion {
     pub present: Option<Present>,
     /// Whoever restores has a place for tablespaces. An instance has none.
     pub tablespaces: bool,
+    /// Data that must stay has tablespaces, at the same paths as in the WAL.
+    pub is_beside_tablespaces: bool,
     /// Free bytes for the restored data; None where that is not to be checked. If a chain of incremental backups needs more, the recovery
     /// begins with its full backup.
     pub room: Option<u64>,
@@ -108,6 +110,7 @@ impl RecoveryQuestion {
             timeline: None,
             present: None,
             tablespaces: false,
+            is_beside_tablespaces: false,
             room: None,
             may_lack_room: false,
             now,
@@ -202,6 +205,9 @@ pub async fn prove_recovery(
         Stop::EndOfArchive => (RecoveryTarget::Latest, Lsn(reach.end.0.saturating_sub(1)), None),
         Stop::EndOfBackup => (RecoveryTarget::Latest, Lsn(backup.stop_lsn.0.saturating_sub(1)), None),
     };
+    if question.is_beside_tablespaces && !ends_with_backup {
+        archive.refuse_new_tablespace(last).await?;
+    }
     let timeline = history.timeline_at(last).max(backup.timeline);
     Ok(ProvenRecovery {
         location: BackupLocation { cluster: location.clone(), backup_id: backup.id.clone() },

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use pgherd_core::postgres::lsn::Lsn;
 
-use crate::wal::{Event, EventKind, RecordReader};
+use crate::wal::{Event, EventKind, RecordReader, creates_tablespace};
 
 /// The record that is looked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -14,6 +14,8 @@ pub enum Goal {
     Lsn(Lsn),
     /// The first restore point of this name.
     Name(String),
+    /// The first one that creates a tablespace, or else the first one that begins here or later.
+    TablespaceBefore(Lsn),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +24,8 @@ pub enum Found {
     Record(Lsn),
     /// Where the last commit up to a time begins, or the commit at a position, and its own time.
     Commit(Lsn, Timestamp),
+    /// A tablespace is created.
+    Tablespace,
     /// Nothing was committed between the start and the time.
     Start,
     /// A commit before the start is later than the time.
@@ -51,7 +55,13 @@ impl Search {
     #[must_use]
     pub fn read(mut self, segment: &[u8], begin: Lsn) -> Self {
         let mut reader = std::mem::take(&mut self.reader);
-        reader.read(segment, begin, |record| self.note(record.begin, Event::parse(record)));
+        reader.read(segment, begin, |record| {
+            let is_wanted = matches!(self.goal, Goal::TablespaceBefore(_)) && !self.is_over;
+            if is_wanted && creates_tablespace(record) {
+                (self.found, self.is_over) = (Some(Found::Tablespace), true);
+            }
+            self.note(record.begin, Event::parse(record));
+        });
         Self { reader, ..self }
     }
 
@@ -72,7 +82,7 @@ impl Search {
             _ if self.is_over => false,
             (&Goal::Time(time), Some(event)) => return self.note_time(at, event, time),
             (Goal::Name(name), Some(event)) => event.kind == EventKind::RestorePoint(name.as_bytes()),
-            (Goal::Lsn(lsn), _) => at >= *lsn,
+            (Goal::Lsn(lsn) | Goal::TablespaceBefore(lsn), _) => at >= *lsn,
             (_, None) => false,
         };
         if is_goal && at >= self.start {

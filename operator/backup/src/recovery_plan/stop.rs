@@ -79,6 +79,14 @@ impl Archive<'_> {
         Ok(())
     }
 
+    /// Refuses a recovery that replays a `CREATE TABLESPACE`. `last` is a position in its last record.
+    pub(super) async fn refuse_new_tablespace(&self, last: Lsn) -> Result<(), ProofError> {
+        match self.search(Goal::TablespaceBefore(last), self.backup.stop_lsn).await? {
+            Some(Found::Tablespace) => Err(ProofError::TablespaceInUse),
+            _ => Ok(()),
+        }
+    }
+
     fn wal(&self) -> ArchivedWal<'_> {
         ArchivedWal { store: self.store, location: self.location, reach: self.reach }
     }

@@ -10,6 +10,7 @@ use super::records::{RECORD_BYTES, Record, RecordReader};
 /// Resource managers.
 const XLOG: u8 = 0;
 const TRANSACTION: u8 = 1;
+const TABLESPACE: u8 = 5;
 /// PostgreSQL counts microseconds from the year 2000.
 const EPOCH_MICROSECONDS: i64 = 946_684_800_000_000;
 
@@ -61,7 +62,7 @@ impl<'a> Event<'a> {
 /// None for the records of other resource managers.
 fn find_operation(record: Record<'_>) -> Option<(u8, u8)> {
     match (*record.head.get(17)?, *record.head.get(16)?) {
-        (XLOG, info) => Some((XLOG, info & 0xF0)),
+        (manager @ (XLOG | TABLESPACE), info) => Some((manager, info & 0xF0)),
         (TRANSACTION, info) => Some((TRANSACTION, info & 0x70)),
         _ => None,
     }
@@ -75,6 +76,10 @@ pub(super) fn is_commit(record: Record<'_>) -> bool {
 /// Whether the record ends its segment early.
 pub(super) fn is_switch(record: Record<'_>) -> bool {
     find_operation(record) == Some((XLOG, 0x40))
+}
+
+pub(crate) fn creates_tablespace(record: Record<'_>) -> bool {
+    find_operation(record) == Some((TABLESPACE, 0x00))
 }
 
 /// Skips the headers of a record that refers to no block.

@@ -46,6 +46,7 @@ pub use downloads::Downloads;
 pub use end::WalEnd;
 pub(crate) use end::{Flaw, Halt};
 pub use error::WalError;
+pub(crate) use event::creates_tablespace;
 pub use event::{Event, EventKind, last_commit, last_time};
 pub use fetch::{FetchOutcome, PARTIAL_PREFIX, fetch, fetch_along, place, read};
 pub(crate) use gaps::Files;

@@ -39,6 +39,9 @@ pub struct Health {
     /// On a primary: for each extension image that is to be removed, what still uses it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub extension_uses: BTreeMap<String, Vec<String>>,
+    /// The folders of the first tablespaces that users have created.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tablespaces: Vec<String>,
     /// PostgreSQL can't start, because the WAL with its last checkpoint is missing or damaged.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_wal_destroyed: bool,

@@ -11,6 +11,7 @@ pub mod replay;
 mod silent_replicas;
 mod slot_copies;
 mod slow_resets;
+mod tablespaces;
 
 use std::{sync::Arc, time::Duration};
 
@@ -44,6 +45,7 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         silent_replicas::keep_disconnecting(&agent),
         slot_copies::keep_refreshing(&agent),
         slow_resets::keep_reporting(&agent),
+        tablespaces::keep_reporting(&agent),
         extension_uses::keep_reporting(&agent),
     );
 }

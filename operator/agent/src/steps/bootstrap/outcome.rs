@@ -56,7 +56,14 @@ impl PlannedWal<'_> {
         match self.plan.planned.explain(self.store, &self.plan.location.cluster, ended).await {
             Ok(Some(early)) if early.cause != EndCause::Server => self.refuse(early).await,
             Ok(Some(mut early)) if failed_record.is_some() => {
-                early.at.why = format!("PostgreSQL fails on the next record ({})", last_words(log));
+                early.at.why = match log.missing_tablespace() {
+                    Some(folder) => format!(
+                        "the next record creates a tablespace in {}, which is on no volume of this instance. `pgherd restore` can restore \
+                         it on a machine that has this folder",
+                        folder.display()
+                    ),
+                    None => format!("PostgreSQL fails on the next record ({})", last_words(log)),
+                };
                 self.refuse(early).await
             }
             Ok(_) => error,

@@ -25,7 +25,11 @@ use crate::{
         download::discard,
         subscriptions::{disable_subscriptions, warn_of_subscriptions},
     },
-    volume::{folders::surely_exists, marker},
+    volume::{
+        folders::surely_exists,
+        marker,
+        tablespaces::{list_tablespaces, provide_folder},
+    },
 };
 
 /// A server that keeps ending is given up after this many starts in a row that got no further than an earlier one.
@@ -111,7 +115,9 @@ impl Replay<'_> {
             }
             let delivered = self.wal.and_then(PlannedWal::observe_delivered).map(Segment::begin);
             let reached = postgres.control().await.ok().map(|control| control.lsn).max(delivered);
-            idle_starts = if reached > furthest { 0 } else { idle_starts + 1 };
+            let has_new_folder =
+                postgres.log().missing_tablespace().map_or(Ok(false), |it| provide_folder(&agent.layout, &it))?;
+            idle_starts = if reached > furthest || has_new_folder { 0 } else { idle_starts + 1 };
             furthest = furthest.max(reached);
             if idle_starts >= MAX_IDLE_STARTS {
                 // A new download can cure damaged files, but not a bad parameter, a full volume or a lack of memory.
@@ -154,6 +160,10 @@ async fn finish(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Resu
     let mut recovered = look_after(agent, source, kind).await?;
     // Masking restarts the server, and with it the log.
     recovered.last_transaction = agent.server.postgres.log().last_transaction();
+    let describe = |folder| {
+        format!("it has a tablespace in {folder}, which keeps pgherd from building replicas until you drop it")
+    };
+    recovered.differences.extend(list_tablespaces(&agent.layout.pgdata)?.into_iter().map(describe));
     if kind == RecoveryKind::Copy && !agent.config().copy_scripts.is_empty() {
         recovered.differences.extend(mask_copy(agent).await?);
     }

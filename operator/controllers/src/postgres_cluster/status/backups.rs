@@ -91,6 +91,13 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
     if let Some((reason, message)) = look.and_then(|look| find_loss(input, look)).or_else(|| find_bad_newest(input)) {
         return draft("False", reason, message);
     }
+    if let Some(folders) = input.holder_status().map(|status| &status.health.tablespaces).filter(|it| !it.is_empty()) {
+        let message = format!(
+            "the database has a tablespace in {}. New backups can only be restored by hand, and no replica can be built",
+            folders.join(" and in ")
+        );
+        return draft("False", Reason::TablespaceFound, message);
+    }
     if let Some(message) = find_stalled(input) {
         return draft("False", Reason::BackupStalled, message);
     }
