@@ -52,10 +52,15 @@ pub(crate) async fn start_source() -> (Cluster, Server, Instance) {
     (cluster, minio, primary)
 }
 
+/// Where the next record will begin.
+pub(crate) async fn find_next_record(primary: &Instance) -> Lsn {
+    let rows = session(primary, "postgres").await.query("SELECT pg_current_wal_insert_lsn()::text", &[]).await.unwrap();
+    rows[0].get::<_, &str>(0).parse().unwrap()
+}
+
 /// Archives one more row, and damages its WAL in the store. Returns the name of the segment.
 pub(crate) async fn archive_broken_row(primary: &Instance, damage: fn(Lsn) -> Damage) -> String {
-    let next = session(primary, "app").await.query("SELECT pg_current_wal_insert_lsn()::text", &[]).await.unwrap();
-    let begin: Lsn = next[0].get::<_, &str>(0).parse().unwrap();
+    let begin = find_next_record(primary).await;
     wait_write(primary, ROW).await;
     write_and_archive(primary).await;
     let location = own_location(&primary.agent).unwrap();
@@ -69,22 +74,27 @@ pub(crate) fn recover_from(source: &Instance, target: RecoveryTarget) -> Bootstr
     Bootstrap::Recovery { from, target, timeline: None }
 }
 
+/// Returns the message of a recovery that must not open.
+pub(crate) async fn await_failure(copy: &Instance) -> String {
+    let has_failed = |status: &InstanceStatus| {
+        assert_eq!(status.member, None, "the copy has opened");
+        status.phase == Phase::Failed
+    };
+    wait_for(copy, "failed", has_failed).await.message
+}
+
 /// A copy to `target` must fail. It then gets the target that it offers. Returns its message, and its number of rows.
 pub(crate) async fn accept_early_end(source: &Instance, target: RecoveryTarget) -> (String, i64) {
     let mut cluster = build_cluster();
     cluster.config.bootstrap = recover_from(source, target);
     let copy = cluster.start("c-0", "uid-0");
-    let failed = wait_for(&copy, "failed", |status| {
-        assert_eq!(status.member, None, "the copy has opened");
-        status.phase == Phase::Failed
-    })
-    .await;
-    let accepted = recover_from(source, RecoveryTarget::Lsn(find_offered_position(&failed.message)));
+    let message = await_failure(&copy).await;
+    let accepted = recover_from(source, RecoveryTarget::Lsn(find_offered_position(&message)));
     copy.config.send_modify(|config| Arc::make_mut(config).bootstrap = accepted);
     wait_for(&copy, "open", |status| status.phase == Phase::Primary).await;
     let rows = copy.count_rows().await;
     copy.terminate().await;
-    (failed.message, rows)
+    (message, rows)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,8 +138,8 @@ async fn a_restore_in_place_that_ends_early_keeps_its_way_back() {
         primary.agent.board.status().phase == Phase::Failed
     };
     operate(&cluster, &[&primary], Some(&request("all", RecoveryTarget::Latest)), has_failed).await.unwrap();
-    operate(&cluster, &[&primary], None, |register| !register.awaits_restore()).await.unwrap();
-    wait_primary(&cluster, &[&primary]).await.unwrap();
+    operate(&cluster, &[&primary], None, |register| has_ended(register, "all")).await.unwrap();
+    wait_for(&primary, "open", |status| status.phase == Phase::Primary).await;
     assert_eq!(primary.count_rows().await, 2);
 
     // The break is known now, so the cluster does not stop for it again.
@@ -137,6 +147,7 @@ async fn a_restore_in_place_that_ends_early_keeps_its_way_back() {
     let why = operate(&cluster, &[&primary], Some(&again), Register::awaits_restore).await.unwrap_err();
     let accepted = request("part", RecoveryTarget::Lsn(find_offered_position(&why)));
     operate(&cluster, &[&primary], Some(&accepted), |register| has_ended(register, "part")).await.unwrap();
+    wait_for(&primary, "open", |status| status.phase == Phase::Primary).await;
     assert_eq!(primary.count_rows().await, 1);
     primary.terminate().await;
 }

@@ -9,7 +9,7 @@ use pgherd_backup::{
     create::{BackupProgress, IncrementalOptions, run_backup},
     prune::{PruneOptions, apply_prune, plan_prune},
     store::ObjectStore,
-    wal::OWNER_NAME,
+    wal::{OWNER_NAME, segment_name},
 };
 use pgherd_core::{
     agent_api::{BackupVerdict, Bootstrap, RecoveryTarget, RestorableWindow},
@@ -20,16 +20,20 @@ use pgherd_core::{
     },
     postgres::timeline::TimelineId,
 };
+use pgherd_test_kit::broken_wal::{Damage, find_offered_position};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     ledger::{Content, Ledger, connect},
-    script::{Mutant, Step, draw},
+    script::{Change, Mutant, Step, draw, draw_break},
     site::Site,
     stage::Stage,
 };
-use crate::restores::backup_options;
+use crate::{
+    restores::backup_options,
+    wal_breaks::{find_next_record, recover_from},
+};
 
 /// A kept backup also keeps the rest of its chain, which has at most so many members.
 const MAX_CHAIN: u32 = 3;
@@ -62,7 +66,11 @@ impl<'a> Life<'a> {
             Self { stage, seed, mutant, store, prefix, site, ledger, window: None, ages: Vec::new(), looks: 0 };
         life.heal().await;
         let mut rng = Rng::with_seed(seed);
-        for step in draw(&mut rng) {
+        let mut steps = draw(&mut rng);
+        if mutant.is_none() {
+            draw_break(seed, &mut steps);
+        }
+        for step in steps {
             println!("life {seed}: {step:?}");
             Box::pin(life.take(step)).await;
         }
@@ -112,15 +120,35 @@ impl<'a> Life<'a> {
                 }
                 self.heal().await;
             }
+            Step::Break { of_object, is_last } => self.break_wal(of_object, is_last).await,
             Step::LoseObject(pick) => {
                 self.site.archive().await;
-                let keys = self.list_place().await;
+                let mut keys = self.list_place().await;
+                // Without its note, a break is unknown until the next test restore.
+                keys.retain(|key| !key.contains("/notes/break-"));
                 let key = &keys[pick * keys.len() / 1000];
                 println!("life {}: loses {key}", self.seed);
                 self.store.delete(key).await.unwrap();
                 self.heal().await;
             }
         }
+    }
+
+    /// A restore of everything must fail, and the position that it offers must have every earlier row. The status then knows of the break.
+    async fn break_wal(&mut self, of_object: bool, is_last: bool) {
+        self.site.archive().await;
+        let (before, begin) = (Timestamp::now(), find_next_record(&self.site.primary).await);
+        for _ in 0..if is_last { 1 } else { 2 } {
+            self.ledger.change(&self.site.primary, Change::Row).await;
+            self.site.archive().await;
+        }
+        let (location, damage) = (self.site.location(), if of_object { Damage::Object } else { Damage::Record(begin) });
+        damage.apply(&self.store, &location, &segment_name(self.site.timeline(), begin, SEGMENT_BYTES)).await;
+        let message = Site::fail_to_start(self.stage, recover_from(&self.site.primary, RecoveryTarget::Latest)).await;
+        self.recover(RecoveryTarget::Lsn(find_offered_position(&message)), before, None, "").await.stop().await;
+        self.look().await;
+        assert_eq!(self.window, None, "the window passes the break");
+        self.heal().await;
     }
 
     fn open_place(&mut self) -> StoreConfig {

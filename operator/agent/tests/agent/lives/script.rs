@@ -26,6 +26,11 @@ pub(super) enum Step {
         restart: bool,
     },
     LoseObject(usize),
+    /// The WAL of a new row is damaged in the archive: its object, or one of its records. Another row may follow in a later segment.
+    Break {
+        of_object: bool,
+        is_last: bool,
+    },
 }
 
 /// One transaction.
@@ -78,4 +83,12 @@ pub(super) fn draw(rng: &mut Rng) -> Vec<Step> {
         });
     }
     steps
+}
+
+/// Adds a break to every second life. It has its own random numbers, so the other steps of a seed are the same with and without it.
+pub(super) fn draw_break(seed: u64, steps: &mut Vec<Step>) {
+    let mut rng = Rng::with_seed(!seed);
+    if seed.is_multiple_of(2) {
+        steps.insert(rng.usize(..=steps.len()), Step::Break { of_object: rng.bool(), is_last: rng.bool() });
+    }
 }

@@ -21,10 +21,13 @@ use super::{
     ledger::connect,
     stage::{MUTANT_FILE, Stage},
 };
-use crate::support::{
-    Cluster, Instance,
-    restoring::{operate, request},
-    takeover::{claim, first_register, seal_all, streams, wait_for, wait_released, wake, written},
+use crate::{
+    support::{
+        Cluster, Instance,
+        restoring::{operate, request},
+        takeover::{claim, first_register, seal_all, streams, wait_for, wait_released, wake, written},
+    },
+    wal_breaks::await_failure,
 };
 
 pub(super) struct Site {
@@ -49,6 +52,20 @@ impl Drop for Site {
 impl Site {
     /// `mutation` is the content of [`MUTANT_FILE`].
     pub(super) async fn start(stage: &Stage, store: Option<StoreConfig>, bootstrap: Bootstrap, mutation: &str) -> Self {
+        let site = Self::launch(stage, store, bootstrap, mutation);
+        site.await_primary().await;
+        site
+    }
+
+    /// Returns the message of a recovery that must not open.
+    pub(super) async fn fail_to_start(stage: &Stage, bootstrap: Bootstrap) -> String {
+        let mut site = Self::launch(stage, None, bootstrap, "");
+        let message = await_failure(&site.primary).await;
+        site.stop().await;
+        message
+    }
+
+    fn launch(stage: &Stage, store: Option<StoreConfig>, bootstrap: Bootstrap, mutation: &str) -> Self {
         let register = MemoryRegister::new(Register { quorum: VoterSet::default(), ..first_register() });
         let mut cluster = Cluster::within(stage.folder.path(), register, 2);
         let mut parameters =
@@ -57,9 +74,7 @@ impl Site {
         cluster.config.parameters = parameters.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
         (cluster.config.store, cluster.config.bootstrap, cluster.executable) = (store, bootstrap, stage.client.clone());
         fs::write(cluster.root.path().join(MUTANT_FILE), mutation).unwrap();
-        let site = Self { primary: cluster.start("c-0", "uid-0"), replica: None, cluster };
-        site.await_primary().await;
-        site
+        Self { primary: cluster.start("c-0", "uid-0"), replica: None, cluster }
     }
 
     pub(super) fn location(&self) -> ClusterLocation {
