@@ -39,6 +39,10 @@ pub(crate) async fn check_ledgers(scene: &Scene) -> Result<Vec<String>> {
             problems.push(format!("the rows of {name} differ from the ledger: {found:?}"));
         }
     }
+    for (cluster, fixture) in scene.clusters().into_iter().zip(&scene.fixtures) {
+        let checked = fixture.check(&cluster.namespace, &cluster.primary().await?).await;
+        problems.extend(checked.err().map(|error| error.to_string()));
+    }
     Ok(problems)
 }
 
@@ -65,6 +69,8 @@ async fn restore(scene: &Scene, prefix: &str, segment: &str) -> Result<String> {
     let copy = Cluster::new(&scene.backed.client, &scene.backed.namespace, &format!("from-{prefix}"));
     let from = json!({"cluster": scene.backed.name, "objectStore": scene::build_store(prefix)?});
     scene::create(&copy, 1, json!({"bootstrap": {"recovery": {"from": from}}})).await?;
+    let [_, of_backed] = &scene.fixtures;
+    of_backed.check(&copy.namespace, &copy.primary().await?).await?;
     observe_digest(&copy).await
 }
 

@@ -5,8 +5,8 @@ use std::{cell::RefCell, collections::BTreeSet, time::Instant};
 use jiff::{SignedDuration, Timestamp};
 use kube::Client;
 use pgherd_e2e::{
-    Result, cluster::Cluster, kubectl::apply, namespace, postgres::major, requests, store, store_faults::StoreProxy,
-    writer::WriterPod,
+    Result, cluster::Cluster, kubectl::apply, namespace, postgres::major, realistic::Fixture, requests, store,
+    store_faults::StoreProxy, writer::WriterPod,
 };
 use serde_json::{Value, json};
 
@@ -37,6 +37,8 @@ pub(crate) struct Scene {
     pub(crate) backed: Cluster,
     /// The writers of [`Self::clusters`].
     pub(crate) writers: [WriterPod; 2],
+    /// What [`Self::clusters`] hold besides the rows of their writers.
+    pub(crate) fixtures: [Fixture; 2],
     /// The way to the first store.
     pub(crate) proxy: StoreProxy,
     /// The uploads that were open before the soak.
@@ -64,9 +66,10 @@ impl Scene {
             WriterPod::start_slow(client, &cluster.namespace, &cluster.name).await
         };
         let writers = tokio::try_join!(start(&plain, json!({})), start(&backed, build_backed_spec()?))?.into();
+        let fixtures = tokio::try_join!(Fixture::load(&plain), Fixture::load(&backed))?.into();
         let history = RefCell::new(History::new(Timestamp::now()));
         apply(BACKED, &build_schedule(&backed.name).to_string()).await?;
-        Ok(Self { plain, backed, writers, proxy, earlier_uploads, history, begun })
+        Ok(Self { plain, backed, writers, fixtures, proxy, earlier_uploads, history, begun })
     }
 
     pub(crate) fn clusters(&self) -> [&Cluster; 2] {
@@ -97,6 +100,8 @@ impl Scene {
 pub(crate) async fn create(cluster: &Cluster, instances: u32, mut spec: Value) -> Result<()> {
     spec["version"] = json!(major().parse::<u32>()?);
     spec["instances"] = json!(instances);
+    // Otherwise the status rightly warns of this role of the realistic database.
+    spec["postgresql"]["pgHba"] = json!([{"database": "all", "user": "importer", "address": "all", "method": "md5"}]);
     spec["storage"] = json!({"size": "1Gi"});
     let object = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster",
         "metadata": {"name": cluster.name}, "spec": spec});

@@ -22,6 +22,7 @@ pub mod partition;
 pub mod postgres;
 pub mod probes;
 pub mod random;
+pub mod realistic;
 pub mod regions;
 pub mod requests;
 pub mod rest;

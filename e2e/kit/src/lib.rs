@@ -14,6 +14,7 @@ mod http;
 mod ports;
 pub mod postgres;
 pub mod proxy;
+pub mod realistic;
 pub mod s3;
 pub mod seaweedfs;
 pub mod server;

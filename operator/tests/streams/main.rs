@@ -79,6 +79,7 @@ mod mirror;
 mod mutations;
 mod objects;
 mod process;
+mod realistic;
 mod recoveries;
 mod recovery_plans;
 mod released;

@@ -7,6 +7,7 @@ use pgherd_e2e::{
     election::check_record,
     kubectl::{apply, kubectl},
     nodes,
+    realistic::Fixture,
     rules::Rules,
     writer::WriterPod,
 };
@@ -27,12 +28,17 @@ async fn in_mode_required_nothing_is_lost_when_the_primary_is_cut_off_deleted_or
         let cluster = Cluster::new(client, namespace, "c");
         let status = cluster.wait_ready(3).await?;
         let primary = status.primary.clone().ok_or("no primary")?;
+        let fixture = Fixture::load(&cluster).await?;
         // The cut comes first: it is now that the writer surely is on another node than the primary.
         let writer = WriterPod::start(client, namespace, "c", &cluster.node_of(&primary).await?).await?;
         cut_off(&cluster, &writer).await?;
         delete_pod(&cluster, &writer).await?;
         check_story(&cluster).await?;
-        kill_postmaster(&cluster, &writer).await
+        kill_postmaster(&cluster, &writer).await?;
+        for pod in ["c-0", "c-1", "c-2"] {
+            fixture.check(namespace, pod).await?;
+        }
+        Ok(())
     })
     .await
 }

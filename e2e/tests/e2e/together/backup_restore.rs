@@ -6,6 +6,7 @@ use pgherd_e2e::{
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
+    realistic::Fixture,
     rules::{Rules, SETTINGS},
     toolbox::Toolbox,
     wait::{Polled, until},
@@ -29,6 +30,7 @@ async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() 
         cluster.wait_ready(2).await?;
         let primary = cluster.primary().await?;
         psql(namespace, &primary, "app", &fill(200_000)).await?;
+        let fixture = Fixture::load(&cluster).await?;
         let expected = psql(namespace, &primary, "app", DIGEST).await?;
         let backup = take_backup(client, namespace, "by-hand", "c").await?;
         check_figures(&backup, &primary)?;
@@ -49,7 +51,8 @@ async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() 
         kubectl(namespace, &["delete", "pgc/c", "pgb/by-hand", "pgb/later", "--timeout=120s"]).await?;
         recover_to_a_time(&Cluster::new(client, namespace, "to-a-time"), &between, &expected).await?;
         let more = format!("{SETTINGS}{}", manifests::recovery_from_bucket("c"));
-        check_recovered(&Cluster::new(client, namespace, "from-bucket"), &more, &expected).await
+        check_recovered(&Cluster::new(client, namespace, "from-bucket"), &more, &expected).await?;
+        fixture.check(namespace, "from-bucket-0").await
     })
     .await
 }

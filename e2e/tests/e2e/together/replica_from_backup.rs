@@ -8,6 +8,7 @@ use pgherd_e2e::{
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
+    realistic::Fixture,
     rules::Rules,
     store,
     wait::{Polled, until},
@@ -29,10 +30,12 @@ async fn a_new_replica_comes_from_the_backup_and_with_a_hole_in_the_archive_from
         cluster.wait_ready(2).await?;
         let primary = cluster.primary().await?;
         psql(namespace, &primary, "app", &fill(200_000)).await?;
+        let fixture = Fixture::load(&cluster).await?;
         let backup = take_backup(client, namespace, "first", "c").await?.status.unwrap_or_default();
         let id = backup.id.ok_or("the backup has no id")?;
 
         grow(&cluster, 3).await?;
+        fixture.check(namespace, "c-2").await?;
         let source = source_of(&cluster, "c-2").await?;
         println!("c-2: {}", source.reason);
         claim(source.source == "backup" && source.from == id, || {
@@ -48,6 +51,7 @@ async fn a_new_replica_comes_from_the_backup_and_with_a_hole_in_the_archive_from
         // Not even the user's wish makes a backup usable that the WAL does not reach.
         cluster.patch(json!({"spec": {"replicaSource": "Backup"}})).await?;
         grow(&cluster, 4).await?;
+        fixture.check(namespace, "c-3").await?;
         let source = source_of(&cluster, "c-3").await?;
         println!("c-3: {}", source.reason);
         claim(source.source == "instance", || {

@@ -1,0 +1,47 @@
+//! The test kit's realistic database in the pods of a cluster.
+
+use std::process::Command;
+
+use pgherd_test_kit::realistic::{self, Clients, Contents};
+
+use crate::{Result, cluster::Cluster};
+
+/// The tests write their own rows into this database, and check them by themselves.
+const SKIPPED: &[&str] = &["app"];
+
+/// What a cluster held after the fixture was loaded.
+pub struct Fixture(Contents);
+
+impl Fixture {
+    /// Loads it into the primary.
+    ///
+    /// # Errors
+    /// A statement failed.
+    pub async fn load(cluster: &Cluster) -> Result<Self> {
+        let primary = cluster.primary().await?;
+        let server = reach(&cluster.namespace, &primary);
+        realistic::load(&server).await?;
+        Ok(Self(Contents::read(&server, SKIPPED).await?))
+    }
+
+    /// Checks that this pod has the same roles, schemas and rows. Those include the record of what a superuser has run.
+    ///
+    /// # Errors
+    /// The differences.
+    pub async fn check(&self, namespace: &str, pod: &str) -> Result<()> {
+        let differences = self.0.compare(&Contents::read(&reach(namespace, pod), SKIPPED).await?);
+        if differences.is_empty() {
+            Ok(())
+        } else {
+            Err(format!("{pod} differs from the fixture: {differences:#?}").into())
+        }
+    }
+}
+
+fn reach(namespace: &str, pod: &str) -> impl Clients {
+    move |program: &str| {
+        let mut command = Command::new("kubectl");
+        command.args(["-n", namespace, "exec", "-i", pod, "-c", "postgres", "--", program]);
+        command
+    }
+}
