@@ -173,6 +173,8 @@ impl Process {
         if inner.child.is_some() {
             return Err(ProcessError::AlreadyRunning);
         }
+        // A recovery starts again without the pause. If this server works, the next start must not wait for the rest of that pause.
+        inner.quick_deaths.1 = None;
         self.kill_strays().await;
         // The number in a left-over lock file is from another container and may be anybody's by now.
         self.remove_locks().map_err(ProcessError::StaleLock)?;
