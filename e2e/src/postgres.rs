@@ -39,6 +39,18 @@ pub async fn psql(namespace: &str, pod: &str, database: &str, sql: &str) -> Resu
     Ok(kubectl(namespace, &arguments).await?.trim().to_string())
 }
 
+/// Commits 10 kB about fifty times a second with `synchronous_commit = off`, for so many seconds. It changes no table.
+///
+/// # Errors
+/// As [`psql`].
+pub async fn commit_asynchronously(namespace: &str, primary: &str, seconds: u32) -> Result<()> {
+    let sql = format!(
+        "DO $$ BEGIN SET synchronous_commit = off; FOR i IN 1..50 * {seconds} LOOP \
+         PERFORM pg_logical_emit_message(true, 'e2e', repeat('x', 10000)); COMMIT; PERFORM pg_sleep(0.02); END LOOP; END $$"
+    );
+    psql(namespace, primary, "postgres", &sql).await.map(drop)
+}
+
 /// Waits until a replica has copies of its primary's logical slots that outlive a failover.
 ///
 /// # Errors

@@ -84,6 +84,8 @@ pub(super) struct Draw {
     pub(super) loss: Option<Loss>,
     /// Which end of the window is restored in the end.
     pub(super) restores_latest: bool,
+    /// A second client commits with `synchronous_commit = off` during the steps.
+    pub(super) has_asynchronous_client: bool,
 }
 
 impl Draw {
@@ -133,7 +135,7 @@ impl Draw {
             steps.insert(at + 1, (random.below(8_000), Step::StayInService));
             steps.insert(at, (0, Step::Retire));
         }
-        Self { instances, steps, loss, restores_latest }
+        Self { instances, steps, loss, restores_latest, has_asynchronous_client: random.below(3) == 0 }
     }
 
     pub(super) fn has(&self, step: Step) -> bool {
@@ -148,6 +150,9 @@ impl Draw {
 impl fmt::Display for Draw {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "instances {}, loss {:?}", self.instances, self.loss)?;
+        if self.has_asynchronous_client {
+            f.write_str(", asynchronous commits")?;
+        }
         self.steps.iter().try_for_each(|(pause_ms, step)| write!(f, ", +{pause_ms} ms {step:?}"))
     }
 }

@@ -12,7 +12,7 @@ use pgherd_e2e::{
     Result,
     cluster::Cluster,
     kubectl::apply,
-    postgres::{major, psql},
+    postgres::{commit_asynchronously, major, psql},
     store,
     store_faults::StoreProxy,
     writer::WriterPod,
@@ -89,16 +89,34 @@ impl Trial {
     /// Runs the steps and checks the claims; returns what came of it.
     pub(super) async fn run(&self) -> Result<String> {
         let work = async {
-            for (pause_ms, step) in &self.draw.steps {
-                tokio::time::sleep(Duration::from_millis(*pause_ms)).await;
-                self.note(&format!("== {step:?}"));
-                self.take(*step).await?;
+            tokio::select! {
+                taken = self.take_steps() => taken?,
+                never = self.keep_committing(), if self.draw.has_asynchronous_client => match never {},
             }
             self.check().await
         };
         tokio::select! {
             outcome = work => outcome,
             never = self.watch() => match never {},
+        }
+    }
+
+    async fn take_steps(&self) -> Result<()> {
+        for (pause_ms, step) in &self.draw.steps {
+            tokio::time::sleep(Duration::from_millis(*pause_ms)).await;
+            self.note(&format!("== {step:?}"));
+            self.take(*step).await?;
+        }
+        Ok(())
+    }
+
+    async fn keep_committing(&self) -> Infallible {
+        loop {
+            let primary = self.primary.borrow().clone();
+            // The steps take the primary away on purpose, and the client then connects again.
+            if commit_asynchronously(&self.cluster.namespace, &primary, 5).await.is_err() {
+                tokio::time::sleep(WATCH_EVERY).await;
+            }
         }
     }
 

@@ -126,3 +126,15 @@ fn a_replica_that_missed_a_restore_is_not_promoted_however_long_the_primary_is_a
         assert_eq!(report.remarks, Vec::<String>::new(), "nothing is lost");
     }
 }
+
+#[test]
+fn a_stale_replica_is_not_promoted_although_every_flush_ends_on_a_page() {
+    let faults =
+        vec![plan(Fault::Away(Whom::Replica), 0, 105_000), plan(Fault::Freeze(Whom::Primary), 100_000, 60_000)];
+    let scenario =
+        Scenario { mode: Mode::Off, instances: 2, flushes_pages: true, ..Scenario::new(1, Mutant::None, faults) };
+    let report = run(scenario.clone());
+    assert!(report.violations.is_empty() && report.remarks.is_empty(), "{report}");
+    let control = run(Scenario { mutant: Mutant::DiscardsPageEnds, ..scenario });
+    assert!(control.violations.iter().any(|violation| violation.starts_with("I15: the stale")), "{control}");
+}

@@ -86,6 +86,8 @@ pub(crate) enum Mutant {
     PassesOverFullPrimary,
     /// A copy of divergent WAL that has found no room counts as complete.
     TakesFailedCopyForSaved,
+    /// The mark does not follow a flush that ends on a page.
+    DiscardsPageEnds,
 }
 
 impl Mutant {

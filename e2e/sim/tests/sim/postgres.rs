@@ -15,7 +15,7 @@ use pgherd_agent::{
     postgres::config::Role,
     volume::{local_state::LocalState, wal_dir::is_diverged},
 };
-use pgherd_core::postgres::lsn::Lsn;
+use pgherd_core::postgres::{content::PAGE_BYTES, lsn::Lsn};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
@@ -465,7 +465,10 @@ impl Postgres {
         if !self.answers() || !self.is_primary() || !self.admits.load(Ordering::SeqCst) {
             return Outcome::Refused;
         }
-        let bytes = self.world.random.fork(&format!("bytes of {id}")).between(64, 300);
+        let bytes = match self.world.flushes_pages.load(Ordering::SeqCst) {
+            true => PAGE_BYTES - self.with(|data| data.lsn_at(data.wal.len())).0 % PAGE_BYTES,
+            false => self.world.random.fork(&format!("bytes of {id}")).between(64, 300),
+        };
         let lsn = self.with(|data| data.append(What::Insert(id), bytes));
         self.world.sizes.lock().unwrap().insert(id, bytes);
         self.state.lock().unwrap().waiting.insert(id);

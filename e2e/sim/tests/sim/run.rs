@@ -57,12 +57,14 @@ pub(crate) struct Scenario {
     pub(crate) acks: u32,
     pub(crate) instances: u32,
     pub(crate) faults: Vec<Planned>,
+    /// The flush of every commit ends on a page, as under steady asynchronous commits.
+    pub(crate) flushes_pages: bool,
 }
 
 impl Scenario {
     /// Three instances in mode `Required` under these faults.
     pub(crate) fn new(seed: u64, mutant: Mutant, faults: Vec<Planned>) -> Self {
-        Self { seed, mutant, mode: Mode::Required, acks: 1, instances: 3, faults }
+        Self { seed, mutant, mode: Mode::Required, acks: 1, instances: 3, faults, flushes_pages: false }
     }
 
     /// Drawn from the seed: what [`Self::draw`] gives, sometimes with slowness on top of it, and sometimes slowness alone.
@@ -71,6 +73,7 @@ impl Scenario {
             return Self::draw_idle(seed);
         }
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
+        scenario.flushes_pages = seed % 5 == 1;
         scenario.faults.extend(draw_long_transaction(seed));
         if matches!(seed % 8, 2 | 3 | 5 | 6) {
             // A slow instance would excuse the loss that these draws look for.
@@ -140,7 +143,15 @@ impl Scenario {
         let instances = *random.pick(&[1, 2, 2, 3, 3, 3]);
         let (mode, acks) = if instances == 1 { (Mode::Off, 0) } else { (mode, acks.min(instances - 1)) };
         if risks_volumes {
-            return Self { seed, mutant: Mutant::None, mode, acks, instances, faults: draw_volumes_at_risk(&random) };
+            return Self {
+                seed,
+                mutant: Mutant::None,
+                mode,
+                acks,
+                instances,
+                faults: draw_volumes_at_risk(&random),
+                flushes_pages: false,
+            };
         }
         if goes_back {
             return Self {
@@ -150,13 +161,14 @@ impl Scenario {
                 acks,
                 instances,
                 faults: draw_history(&random, seed % 16 == 2),
+                flushes_pages: false,
             };
         }
         let mut faults: Vec<Planned> = (0..*random.pick(&[1, 2, 2, 3])).map(|_| draw_change(&random)).collect();
         faults.push(draw(&random, mode));
         faults.extend(random.percent(60).then(|| draw_shortage(&random)));
         faults.extend(random.percent(50).then(|| draw_return(&random, &[Way::Apply, Way::Recreate, Way::Force])));
-        Self { seed, mutant: Mutant::None, mode, acks, instances, faults }
+        Self { seed, mutant: Mutant::None, mode, acks, instances, faults, flushes_pages: false }
     }
 }
 
@@ -217,6 +229,7 @@ pub(crate) fn run(scenario: Scenario) -> Report {
     let world = runtime.block_on(async {
         start_clocks();
         let world = World::new(scenario.seed, scenario.mutant, scenario.mode == Mode::Required);
+        world.flushes_pages.store(scenario.flushes_pages, Ordering::SeqCst);
         play(&world, &scenario).await;
         world
     });

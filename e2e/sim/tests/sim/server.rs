@@ -34,7 +34,7 @@ use pgherd_backup::restore::RestoreProgress;
 use pgherd_core::{
     agent_api::{InitdbOptions, InstanceConfig, Lockout, Standby},
     cluster::{gate::Pass, mark::NewCommits, quorum::parse_receiver_name},
-    postgres::{lsn::Lsn, standby_minimums::Minimums, timeline::TimelineHistory},
+    postgres::{content::PAGE_BYTES, lsn::Lsn, standby_minimums::Minimums, timeline::TimelineHistory},
 };
 use tokio::{
     sync::watch,
@@ -302,11 +302,15 @@ impl interface::Postgres for Server {
         let data = content.lock().unwrap();
         let mut new = data.wal.iter().rev().take_while(|record| record.end > range.start);
         let last = new.find(|record| record.end <= range.end && matches!(record.what, What::Insert(_)));
-        last.map_or(NewCommits::None, |record| NewCommits::Until(record.end))
+        match last {
+            // The real search can't tell either where a commit ends that is the last record of a page.
+            Some(record) if record.end == range.end && record.end.0.is_multiple_of(PAGE_BYTES) => NewCommits::Unknown,
+            last => last.map_or(NewCommits::None, |record| NewCommits::Until(record.end)),
+        }
     }
 
     fn find_record_end(&self, _history: &TimelineHistory, flushed: Lsn, _segment_bytes: u64) -> Option<Lsn> {
-        let content = self.volume.content()?;
+        let content = self.volume.content().filter(|_| self.world.mutant != Mutant::DiscardsPageEnds)?;
         let data = content.lock().unwrap();
         Some(data.lsn_at(data.wal.partition_point(|record| record.end <= flushed)))
     }

@@ -116,6 +116,8 @@ pub(crate) struct World {
     acknowledged: Mutex<Acknowledged>,
     /// Bytes of WAL of each transaction.
     pub(crate) sizes: Mutex<BTreeMap<u64, u64>>,
+    /// See [`crate::run::Scenario::flushes_pages`].
+    pub(crate) flushes_pages: AtomicBool,
     numbers: AtomicU64,
     clients: AtomicU64,
 }
@@ -152,6 +154,7 @@ impl World {
             frozen: Mutex::default(),
             thawed_at: Mutex::default(),
             acknowledged: Mutex::default(),
+            flushes_pages: AtomicBool::new(false),
             sizes: Mutex::default(),
             numbers: AtomicU64::new(0),
             clients: AtomicU64::new(0),

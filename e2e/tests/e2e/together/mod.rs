@@ -1,6 +1,7 @@
 //! Tests that run beside each other, each in its namespace: they wait most of the time.
 
 mod advice;
+mod asynchronous_commits;
 mod azure;
 mod backup_restore;
 mod bad_input;
