@@ -55,3 +55,4 @@ mod upkeep;
 mod verification;
 mod version_19;
 mod volume_size;
+mod wal_reset;
