@@ -13,12 +13,13 @@ use pgherd_core::postgres::{
     quote::quote_identifier,
     roles::{
         Access, Lack, MIGRATION_ROLE, RoleProblem, RolesReport, RolesRequest, WantedRole, is_superuser,
-        render_drop_owned, render_membership, tenants::Belonging, why_not_ordinary, why_reserved,
+        render_drop_owned, tenants::Belonging, why_not_ordinary, why_reserved,
     },
 };
 
 use crate::{
     postgres::{
+        requirement::Requirement,
         roles::{has_role, put_role, render_is_powerful},
         sort_order::list_databases,
         sql::{Session, SqlError},
@@ -180,7 +181,7 @@ async fn join(session: &Session, sessions: &Sessions<'_>, role: &WantedRole, gro
             "the role \"{group}\" does not exist: declare it, or remove it from inRoles"
         )));
     }
-    Ok(session.execute(&render_membership(&role.name, group)).await?)
+    Ok(Requirement::membership(&role.name, group).meet(session).await?)
 }
 
 /// Who may declare an ordinary role must not get hold of a powerful one by its name, or by being its member.

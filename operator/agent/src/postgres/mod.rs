@@ -32,6 +32,7 @@ pub(crate) mod priority;
 pub mod probe;
 pub mod process;
 pub mod processor;
+pub(crate) mod requirement;
 pub mod reserved;
 mod reset;
 pub mod roles;

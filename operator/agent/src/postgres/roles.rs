@@ -11,8 +11,10 @@ use pgherd_core::{
         roles::{OWN_ROLES, RoleAttributes, WantedRole, is_reserved_database, is_superuser, render_role, why_reserved},
     },
 };
+use tokio_postgres::Row;
 
 use super::{
+    requirement::{Requirement, meet_all},
     sql::{SUPERUSER, Session, SqlError},
     verifier::choose_verifier,
 };
@@ -20,6 +22,9 @@ use crate::base::layout::Layout;
 
 /// In the folder `run`: the application's password was replaced, and the operator was not told yet.
 const REPLACED: &str = "app-password-replaced";
+
+const STORED_ROLE: &str = "SELECT rolpassword, rolcanlogin, rolsuper, rolcreatedb, rolcreaterole, rolreplication, rolbypassrls, \
+    rolconnlimit FROM pg_authid WHERE rolname = $1";
 
 /// The application's credentials. No `Debug`: it holds a password.
 #[derive(Clone, PartialEq, Eq)]
@@ -106,28 +111,6 @@ pub const REWIND_FUNCTIONS: [&str; 4] = [
     "pg_read_binary_file(text, bigint, bigint, boolean)",
 ];
 
-/// A hash of all that the statements for pgherd's own roles and for the application's role can change.
-const ROLES_HASH: &str = "SELECT hashtextextended(string_agg(line, '' ORDER BY line), 0) FROM ( \
-    SELECT it::text COLLATE \"C\" FROM pg_authid it UNION ALL SELECT it::text FROM pg_auth_members it \
-    UNION ALL SELECT it::text FROM pg_db_role_setting it UNION ALL SELECT (oid, datacl)::text FROM pg_database \
-    UNION ALL SELECT it::text FROM pg_namespace it WHERE nspname = $1 \
-    UNION ALL SELECT it::text FROM pg_proc it WHERE proacl IS NOT NULL OR pronamespace = to_regnamespace($1::text)) lines (line)";
-
-/// Runs such statements in one transaction, which waits for no replica, and rolls it back if they have changed nothing. Each new primary
-/// runs them, and a commit would make an instance that is away count as stale.
-pub(crate) async fn commit_if_changed<T>(
-    session: &Session,
-    statements: impl Future<Output = Result<T, SqlError>>,
-) -> Result<T, SqlError> {
-    let hash = async || Ok(session.query(ROLES_HASH, &[&POOLER_ROLE]).await?.first().map(|row| row.get::<_, i64>(0)));
-    session.execute("SET synchronous_commit = local").await?;
-    session.execute("BEGIN").await?;
-    let outcome: Result<_, SqlError> = async { Ok((hash().await?, statements.await?, hash().await?)) }.await;
-    let has_changed = outcome.as_ref().is_ok_and(|(before, _, after)| before != after);
-    let ended = session.execute(if has_changed { "COMMIT" } else { "ROLLBACK" }).await;
-    outcome.and_then(|(_, value, _)| ended.map(|()| value))
-}
-
 /// Makes the poolers' role and its function anew, whatever somebody has done to their owner, definition or settings.
 pub async fn replace_pooler(session: &Session) -> Result<(), RolesError> {
     let role = POOLER_ROLE;
@@ -141,54 +124,63 @@ pub async fn replace_pooler(session: &Session) -> Result<(), RolesError> {
 
 /// Makes the poolers' role and its function.
 pub async fn ensure_pooler(session: &Session) -> Result<(), RolesError> {
-    let role = POOLER_ROLE;
-    let create = if exists(session, "SELECT 1 FROM pg_roles WHERE rolname = $1", role).await? {
-        String::new()
-    } else {
-        format!("CREATE ROLE {role} LOGIN;")
-    };
-    let statements = format!(
-        "{create} GRANT CONNECT ON DATABASE postgres TO {role}; CREATE SCHEMA IF NOT EXISTS {role}; \
-         CREATE OR REPLACE FUNCTION {FIND_VERIFIER}(name) RETURNS TABLE (name name, verifier text) \
-         LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog AS $$ \
-         SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolcanlogin AND NOT rolsuper AND NOT rolreplication \
-         AND rolpassword IS NOT NULL AND (rolvaliduntil IS NULL OR rolvaliduntil > now()) $$; \
-         REVOKE ALL ON FUNCTION {FIND_VERIFIER}(name) FROM PUBLIC; GRANT USAGE ON SCHEMA {role} TO {role}; \
-         GRANT EXECUTE ON FUNCTION {FIND_VERIFIER}(name) TO {role};"
-    );
-    Ok(commit_if_changed(session, session.execute(&statements)).await?)
+    let (role, function) = (POOLER_ROLE, format!("{FIND_VERIFIER}(name)"));
+    // The spaces at both ends are those of earlier releases, whose function must count as the same.
+    let body = " SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolcanlogin AND NOT rolsuper AND NOT rolreplication \
+        AND rolpassword IS NOT NULL AND (rolvaliduntil IS NULL OR rolvaliduntil > now()) ";
+    let requirements = [
+        Requirement::role(role),
+        Requirement::connect("postgres", role),
+        Requirement {
+            proof: format!(
+                "SELECT FROM pg_namespace, aclexplode(nspacl) WHERE nspname = '{role}' AND pg_get_userbyid(grantee) = '{role}' \
+                AND privilege_type = 'USAGE'"
+            ),
+            remedy: format!("CREATE SCHEMA IF NOT EXISTS {role}; GRANT USAGE ON SCHEMA {role} TO {role}"),
+        },
+        Requirement {
+            proof: format!(
+                "SELECT FROM pg_proc WHERE oid = to_regprocedure('{function}') AND prosrc = $${body}$$ AND prosecdef \
+                 AND proconfig = '{{search_path=pg_catalog}}' AND NOT has_function_privilege('public', oid, 'EXECUTE')"
+            ),
+            remedy: format!(
+                "CREATE OR REPLACE FUNCTION {function} RETURNS TABLE (name name, verifier text) \
+                 LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog AS $${body}$$; \
+                 REVOKE ALL ON FUNCTION {function} FROM PUBLIC"
+            ),
+        },
+        Requirement::execute(&function, role),
+    ];
+    Ok(meet_all(session, &requirements).await?)
 }
 
 /// Makes the replication role, if it is not there, with what pg_rewind needs besides:
 /// <https://www.postgresql.org/docs/current/app-pgrewind.html>. Nothing of it rests on what PUBLIC may do: that is often revoked.
 pub async fn ensure_replication_role(session: &Session) -> Result<(), RolesError> {
-    let role = quote_identifier(REPLICATION_ROLE);
-    let create = if exists(session, "SELECT 1 FROM pg_roles WHERE rolname = $1", REPLICATION_ROLE).await? {
-        "ALTER"
-    } else {
-        "CREATE"
-    };
-    let mut statements = format!(
-        "{create} ROLE {role} LOGIN REPLICATION NOSUPERUSER; \
-         GRANT CONNECT ON DATABASE postgres TO {role};"
-    );
-    for function in REWIND_FUNCTIONS {
-        statements.push_str(&format!(" GRANT EXECUTE ON FUNCTION pg_catalog.{function} TO {role};"));
-    }
+    let role = REPLICATION_ROLE;
+    let mut requirements = vec![
+        Requirement::role(role),
+        Requirement::attributes(
+            role,
+            "LOGIN REPLICATION NOSUPERUSER",
+            "rolcanlogin AND rolreplication AND NOT rolsuper",
+        ),
+        Requirement::connect("postgres", role),
+    ];
+    requirements.extend(REWIND_FUNCTIONS.map(|function| Requirement::execute(function, role)));
     // So that a rewind can have the new timeline written into the source's control file first; and, from PostgreSQL 16 on, so that it
     // still finds a connection where clients have taken the others.
     for helper in ["pg_checkpoint", "pg_use_reserved_connections"] {
-        if exists(session, "SELECT 1 FROM pg_roles WHERE rolname = $1", helper).await? {
-            statements.push_str(&format!(" GRANT {helper} TO {role};"));
+        if has_role(session, helper).await? {
+            requirements.push(Requirement::membership(role, helper));
         }
     }
     let rows = session.query("SELECT current_setting('server_version_num')::int4 / 10000", &[]).await?;
     let major = rows.first().and_then(|row| u32::try_from(row.get::<_, i32>(0)).ok()).unwrap_or_default();
-    for (name, value) in settings_of_role(major) {
-        // No setting of the role, the database or the server wins over one of a role in a database.
-        statements.push_str(&format!(" ALTER ROLE {role} IN DATABASE postgres SET {name} = {};", quote_literal(value)));
-    }
-    Ok(commit_if_changed(session, session.execute(&statements)).await?)
+    // No setting of the role, the database or the server wins over one of a role in a database.
+    requirements
+        .extend(settings_of_role(major).iter().map(|setting| Requirement::setting(role, Some("postgres"), *setting)));
+    Ok(meet_all(session, &requirements).await?)
 }
 
 /// Makes the application's role and database if they are not there and sets the password by a verifier that is computed
@@ -196,7 +188,8 @@ pub async fn ensure_replication_role(session: &Session) -> Result<(), RolesError
 pub async fn ensure_app(session: &Session, layout: &Layout, app: &AppCredentials) -> Result<(), RolesError> {
     let role = quote_identifier(&app.username);
     let attributes = RoleAttributes { login: Some(true), ..RoleAttributes::default() };
-    if commit_if_changed(session, put_role(session, &WantedRole { attributes, ..app.role() })).await?
+    session.execute("SET synchronous_commit = local").await?;
+    if put_role(session, &WantedRole { attributes, ..app.role() }).await?
         && let Err(error) = fs::write(layout.run.join(REPLACED), "")
     {
         tracing::warn!(%error, "failed to note for an Event that the application's password was replaced");
@@ -212,16 +205,42 @@ pub(crate) fn take_replaced(layout: &Layout) -> bool {
     fs::remove_file(layout.run.join(REPLACED)).is_ok()
 }
 
-/// Creates the role, or sets its attributes and its password. True where it had another password.
+/// Creates the role, or sets the attributes and the password that differ. True where it had another password.
 pub(crate) async fn put_role(session: &Session, role: &WantedRole) -> Result<bool, SqlError> {
-    let stored = session.query("SELECT rolpassword FROM pg_authid WHERE rolname = $1", &[&role.name]).await?;
+    let stored = session.query(STORED_ROLE, &[&role.name]).await?;
     let known: Option<String> = stored.first().and_then(|row| row.get(0));
     let password = role.password.as_deref().or(role.first_password.as_deref().filter(|_| known.is_none()));
     let verifier = password.and_then(|password| choose_verifier(known.as_deref(), password));
-    if let Some(statement) = render_role(&role.name, !stored.is_empty(), &role.attributes, verifier.as_deref()) {
+    let changes = match stored.first() {
+        Some(stored) => find_changes(session, role, stored).await?,
+        None => role.attributes.clone(),
+    };
+    if let Some(statement) = render_role(&role.name, !stored.is_empty(), &changes, verifier.as_deref()) {
         session.execute(&statement).await?;
     }
     Ok(known.is_some() && verifier.is_some())
+}
+
+/// The wanted attributes that the row of [`STORED_ROLE`] lacks.
+async fn find_changes(session: &Session, role: &WantedRole, stored: &Row) -> Result<RoleAttributes, SqlError> {
+    let (wanted, differs) = (&role.attributes, |wanted: Option<bool>, column: &str| {
+        wanted.filter(|on| *on != stored.get::<_, bool>(column))
+    });
+    let same_end = "SELECT FROM pg_roles WHERE rolname = $1 AND rolvaliduntil = $2::text::timestamptz";
+    let valid_until = match &wanted.valid_until {
+        Some(until) if session.query(same_end, &[&role.name, until]).await?.is_empty() => Some(until.clone()),
+        _ => None,
+    };
+    Ok(RoleAttributes {
+        login: differs(wanted.login, "rolcanlogin"),
+        superuser: differs(wanted.superuser, "rolsuper"),
+        createdb: differs(wanted.createdb, "rolcreatedb"),
+        createrole: differs(wanted.createrole, "rolcreaterole"),
+        replication: differs(wanted.replication, "rolreplication"),
+        bypassrls: differs(wanted.bypassrls, "rolbypassrls"),
+        connection_limit: wanted.connection_limit.filter(|limit| *limit != stored.get::<_, i32>("rolconnlimit")),
+        valid_until,
+    })
 }
 
 /// Whether there is a role of this name.

@@ -8,6 +8,7 @@ use pgherd_core::postgres::{
 
 use super::Refusal;
 use crate::postgres::{
+    requirement::Requirement,
     roles::render_is_powerful,
     sql::{Session, SqlError},
 };
@@ -18,6 +19,11 @@ const REACHES_SUPERUSER: &str = "SELECT FROM pg_roles WHERE pg_has_role($1::name
 /// The role `$1` has the default privilege on schemas of `$2` that comes with each `access`.
 const WAS_LET_IN: &str = "SELECT FROM pg_default_acl, aclexplode(defaclacl) a \
     WHERE defaclobjtype = 'n' AND pg_get_userbyid(a.grantee) = $1 AND pg_get_userbyid(defaclrole) = $2";
+/// The default privileges of the role `$1` on objects of `$2` that differ from those of a reader, or with `$3` from those of a writer.
+const WRONG_DEFAULTS: &str = "SELECT FROM (VALUES ('n', 'USAGE', true), ('r', 'SELECT', true), ('r', 'INSERT', $3), ('r', 'UPDATE', $3), \
+      ('r', 'DELETE', $3), ('S', 'SELECT', true), ('S', 'USAGE', $3), ('S', 'UPDATE', $3)) wanted (kind, privilege, is_wanted) \
+    WHERE $1::name <> $2::name AND is_wanted <> EXISTS (SELECT FROM pg_default_acl, aclexplode(defaclacl) WHERE defaclnamespace = 0 \
+      AND pg_get_userbyid(grantee) = $1 AND pg_get_userbyid(defaclrole) = $2 AND defaclobjtype::text = kind AND privilege_type = privilege)";
 
 /// Brings the role's rights in the session's database in line. `revoked` is told of rights that it must not have.
 pub(super) async fn let_in(
@@ -29,7 +35,11 @@ pub(super) async fn let_in(
 ) -> Result<(), Refusal> {
     let (name, access) = (&database.name, database.access);
     if !role.ordinary || session.query(REACHES_SUPERUSER, &[&owner]).await?.is_empty() {
-        session.execute(&render_access(&role.name, name, owner, access).join("; ")).await?;
+        let can_connect = !session.query(&Requirement::connect(name, &role.name).proof, &[]).await?.is_empty();
+        let writes = access == Access::ReadWrite;
+        if !can_connect || !session.query(WRONG_DEFAULTS, &[&role.name, &owner, &writes]).await?.is_empty() {
+            session.execute(&render_access(&role.name, name, owner, access).join("; ")).await?;
+        }
         revoked.extend(apply_rights(session, &role.name, name, Some(access)).await?);
         return Ok(());
     }

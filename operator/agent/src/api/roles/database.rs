@@ -23,6 +23,7 @@ use crate::postgres::{
 /// The version that is installed, whether the image has the extension, and the schema that it insists on.
 const EXTENSION: &str = "SELECT (SELECT extversion FROM pg_extension WHERE extname = $1), count(*) > 0, min(schema::text) \
     FROM pg_available_extension_versions WHERE name = $1";
+const HAS_LIMIT: &str = "SELECT FROM pg_database WHERE datname = $1 AND datconnlimit = $2";
 
 /// Does what can be done, and returns what could not.
 pub(super) async fn apply_database(
@@ -82,6 +83,7 @@ async fn make_database(
         Some(owner) => return Err(Refusal::Rule(explain_other_owner(name, &owner, &role.name))),
     }
     if let Some(statement) = render_database_settings(database)
+        && session.query(HAS_LIMIT, &[name, &database.connection_limit]).await?.is_empty()
         && !is_closed_for_migration(&sessions.open(name).await?).await?
     {
         session.execute(&statement).await?;

@@ -8,7 +8,8 @@ use tokio::time::sleep;
 
 use crate::{
     postgres::{
-        roles::{commit_if_changed, has_role},
+        requirement::{Requirement, meet_all},
+        roles::has_role,
         sql::{Session, SqlError},
     },
     state::agent::Agent,
@@ -44,16 +45,20 @@ pub(super) async fn keep_role(agent: Arc<Agent>) {
 
 /// Makes the role, or takes back what it should not have. It has no password: it gets in over the unix socket alone.
 pub(crate) async fn ensure_role(session: &Session) -> Result<(), SqlError> {
-    let present = session.query("SELECT 1 FROM pg_roles WHERE rolname = $1", &[&METRICS_ROLE]).await?;
-    let verb = if present.is_empty() { "CREATE" } else { "ALTER" };
-    let statements = format!(
-        "{verb} ROLE {METRICS_ROLE} LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION NOBYPASSRLS INHERIT PASSWORD NULL; \
-         GRANT pg_monitor TO {METRICS_ROLE}; ALTER ROLE {METRICS_ROLE} SET temp_file_limit = '256MB'"
-    );
-    commit_if_changed(session, session.execute(&statements)).await?;
+    let mut requirements = vec![
+        Requirement::role(METRICS_ROLE),
+        Requirement::attributes(
+            METRICS_ROLE,
+            "LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION NOBYPASSRLS INHERIT PASSWORD NULL",
+            "rolcanlogin AND NOT (rolsuper OR rolcreatedb OR rolcreaterole OR rolreplication OR rolbypassrls) \
+             AND rolinherit AND rolpassword IS NULL",
+        ),
+        Requirement::membership(METRICS_ROLE, "pg_monitor"),
+        Requirement::setting(METRICS_ROLE, None, ("temp_file_limit", "256MB")),
+    ];
     // With tenants, only the members of this group can connect to the cluster's own databases.
     if has_role(session, LOCAL_GROUP).await? {
-        session.execute(&format!("GRANT {LOCAL_GROUP} TO {METRICS_ROLE}")).await?;
+        requirements.push(Requirement::membership(METRICS_ROLE, LOCAL_GROUP));
     }
-    Ok(())
+    meet_all(session, &requirements).await
 }
