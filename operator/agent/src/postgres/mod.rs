@@ -5,6 +5,7 @@ pub mod access;
 pub mod activity;
 pub mod binaries;
 pub mod branch;
+pub(crate) mod buffer_function;
 pub mod clients;
 mod commit_wait;
 pub mod config;

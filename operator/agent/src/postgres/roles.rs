@@ -98,6 +98,19 @@ pub struct WantedRoles {
     pub app: Option<AppCredentials>,
     /// Poolers ask for clients' verifiers.
     pub pooler: bool,
+    /// Cache warming needs its function.
+    pub warming: bool,
+}
+
+impl WantedRoles {
+    /// What the configuration and the application's Secret ask for.
+    pub fn read(layout: &Layout, config: &InstanceConfig) -> Result<Self, RolesError> {
+        Ok(Self {
+            app: read_app_credentials(layout, config)?,
+            pooler: config.has_pooler,
+            warming: !config.skips_warming,
+        })
+    }
 }
 
 /// In the database `postgres`: what a client's password is checked against, for poolers. Superusers come to the server itself.

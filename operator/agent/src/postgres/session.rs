@@ -11,6 +11,7 @@ use tokio::{
 use tokio_postgres::Statement;
 
 use super::{
+    buffer_function::ensure_buffer_function,
     clients::end_clients,
     commit_wait::CommitWait,
     error::PostgresError,
@@ -115,6 +116,11 @@ impl LocalSession for OwnSession {
         }
         if wanted.pooler {
             ensure_pooler(&self.session).await?;
+        }
+        if wanted.warming
+            && let Err(error) = ensure_buffer_function(&self.session).await
+        {
+            tracing::info!(%error, "cache warming can't list the buffers, which affects only the speed of queries");
         }
         Ok(())
     }

@@ -22,7 +22,7 @@ use crate::{
         error::PostgresError,
         interface::TIMEOUT,
         probe::Sample,
-        roles::{WantedRoles, read_app_credentials},
+        roles::WantedRoles,
         sql::SqlError,
     },
     state::{
@@ -190,8 +190,7 @@ fn pass_barrier(server: &Server, term: Option<Term>, sample: &Sample) {
 
 /// Makes the roles once per start of the server and whenever the Secret changed.
 async fn ensure_roles(agent: &Agent) -> Result<(), StepError> {
-    let app = read_app_credentials(&agent.layout, &agent.config()).map_err(PostgresError::from)?;
-    let wanted = WantedRoles { app, pooler: agent.config().has_pooler };
+    let wanted = WantedRoles::read(&agent.layout, &agent.config()).map_err(PostgresError::from)?;
     let generation = agent.server.postgres.generation();
     if agent.server.roles_are_applied(generation, &wanted) {
         return Ok(());

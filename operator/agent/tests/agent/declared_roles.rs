@@ -3,6 +3,7 @@
 mod client_ca;
 mod problems;
 mod tenants;
+mod unchanged;
 
 use std::{ffi::OsStr, time::Duration};
 
@@ -11,7 +12,7 @@ use pgherd_agent::{
     lease::store::MemoryRegister,
     postgres::{
         binaries::Binaries,
-        roles::{WantedRoles, ensure_pooler, read_app_credentials},
+        roles::{WantedRoles, ensure_pooler},
         sql::Session,
     },
     state::agent::Agent,
@@ -242,9 +243,8 @@ async fn a_rotated_password_outlives_a_failover_or_is_replaced_and_reported() {
         seal_all(&cluster, &[&second], 2).await;
         claim(&cluster, &second, &[], 2, 0).await;
         wait_for(&second, "primary", |status| status.phase == Phase::Primary).await;
-        let (server, app) =
-            (&second.agent.server, read_app_credentials(&second.agent.layout, &second.agent.config()).unwrap());
-        let (wanted, end) = (WantedRoles { app, pooler: false }, Instant::now() + TIMEOUT);
+        let wanted = WantedRoles::read(&second.agent.layout, &second.agent.config()).unwrap();
+        let (server, end) = (&second.agent.server, Instant::now() + TIMEOUT);
         while !server.roles_are_applied(server.postgres.generation(), &wanted) {
             assert!(Instant::now() < end, "the new primary does not make its roles");
             sleep(Duration::from_millis(20)).await;

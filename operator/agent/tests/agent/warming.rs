@@ -83,8 +83,9 @@ async fn the_used_pages_are_read_before_a_switchover_after_a_restart_and_after_a
     ask_to_warm(&cluster, &replica).await;
     wait_until_done(&replica).await;
     assert!(is_warm() && count_cached_megabytes(&unused) < 8);
-    let left = "SELECT FROM pg_proc WHERE probin LIKE '%buffercache%' UNION SELECT FROM pg_namespace WHERE nspname LIKE 'pg_temp%'";
-    assert!(session(&primary, "postgres").await.query(left, &[]).await.unwrap().is_empty());
+    let open =
+        "SELECT FROM pg_proc WHERE probin LIKE '%buffercache%' AND has_function_privilege('app', oid, 'EXECUTE')";
+    assert!(session(&primary, "postgres").await.query(open, &[]).await.unwrap().is_empty());
 
     // Without the checkpoint, the replica would replay the table after its start, which also brings it into the cache.
     session(&primary, "app").await.execute("CHECKPOINT").await.unwrap();

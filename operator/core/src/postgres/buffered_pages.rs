@@ -155,7 +155,7 @@ pub struct Listing {
 }
 
 impl Listing {
-    /// Whether the buffers are to be listed again. A listing writes a little WAL, so a cluster whose buffers stay the same makes none.
+    /// Whether the buffers are to be listed again. A cluster whose buffers stay the same makes no listing.
     /// Unless a switchover waits for it (`is_urgent`), listing takes at most a hundredth of one processor.
     /// After failures, the pause grows from a minute to about an hour, because the cause may be an image that lacks `pg_buffercache`.
     #[must_use]

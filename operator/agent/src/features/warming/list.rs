@@ -17,12 +17,14 @@ use tokio::{
 use super::{STALL_TIMEOUT, WarmingError, is_calm};
 use crate::{
     network::tls::build_client_config,
-    postgres::sql::Session,
+    postgres::{buffer_function::ensure_buffer_function, sql::Session},
     state::{agent::Agent, warming::PageList},
 };
 
 /// If the primary has failed, this instance may soon need the list that it has.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// This is for a server that hangs. `prepare.sql` sets the limit that fits the size of the buffers.
+const LISTING_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Takes the list that an earlier pod has left on the volume.
 pub(super) async fn load(agent: &Agent) -> Result<(), WarmingError> {
@@ -60,11 +62,12 @@ pub(super) async fn refresh(agent: &Agent, is_urgent: bool) -> Result<(), Warmin
         }
         Ok(())
     };
-    timeout(STALL_TIMEOUT, work).await.unwrap_or(Err(WarmingError::Stalled))
+    let limit = if agent.lease.led_term().is_some() { LISTING_TIMEOUT } else { STALL_TIMEOUT };
+    timeout(limit, work).await.unwrap_or(Err(WarmingError::Stalled))
 }
 
 async fn list_own(agent: &Agent, list: &mut PageList, is_urgent: bool) -> Result<(), WarmingError> {
-    let session = Session::connect_own(&agent.layout, "postgres", STALL_TIMEOUT).await?;
+    let session = Session::connect_own(&agent.layout, "postgres", LISTING_TIMEOUT).await?;
     let counted = session.query("SELECT buffers_alloc FROM pg_stat_bgwriter", &[]).await?;
     let allocated = counted.first().map_or(0, |row| row.get::<_, i64>(0).unsigned_abs());
     let began = Instant::now();
@@ -74,9 +77,9 @@ async fn list_own(agent: &Agent, list: &mut PageList, is_urgent: bool) -> Result
     }
     // The failure is counted first, because a timeout drops this function.
     list.own = Some((began, Listing { failures: last.failures.saturating_add(1), ..last }));
+    ensure_buffer_function(&session).await?;
     session.execute(include_str!("prepare.sql")).await?;
     let rows = session.query(include_str!("list.sql"), &[&(MAX_EXTENTS as i64)]).await?;
-    session.execute("ROLLBACK").await?;
     let bytes = [HEADER, rows.first().ok_or(WarmingError::Format)?.get(0)].concat();
     let pages = BufferedPages::parse(&bytes).ok_or(WarmingError::Format)?;
     let listing =

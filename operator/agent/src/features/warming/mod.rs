@@ -22,7 +22,7 @@ use crate::{base::causes::describe_chain, postgres::sql::SqlError, state::agent:
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// It asks this often whether there is a newer list.
 const REFRESH_EVERY: Duration = Duration::from_secs(10);
-/// Reads and listings that take longer than this are given up.
+/// Reads and requests for a list that take longer than this are given up.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// A switchover that begins later than this after the warming asks again.
 const DONE_FOR: Duration = Duration::from_secs(30);
@@ -91,9 +91,15 @@ impl Task<'_> {
     async fn prepare_switchover(&mut self) {
         show(self.agent, Some(Warming::Reading { percent: 0 }));
         let role = Some((self.agent.server.postgres.generation(), None));
-        // An older list is better than none.
+        // The known list comes first, because a new one can take all the time that a drain allows.
+        let known = self.agent.warming.list.lock().await.checksum;
+        let read = self.reader.read_listed(self.agent).await;
+        let is_stalled = matches!(read, Err(WarmingError::Stalled));
+        self.report(read);
         self.report(list::refresh(self.agent, true).await);
-        self.report(self.reader.read_listed(self.agent).await);
+        if !is_stalled && self.agent.warming.list.lock().await.checksum != known {
+            self.report(self.reader.read_listed(self.agent).await);
+        }
         (self.warmed_as, self.done_until) = (role, Instant::now() + DONE_FOR);
     }
 

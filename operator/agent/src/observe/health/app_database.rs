@@ -6,7 +6,7 @@ use pgherd_core::agent_api::Phase;
 use super::{TIMEOUT, await_next_check};
 use crate::{
     postgres::{
-        roles::{RolesError, WantedRoles, read_app_credentials},
+        roles::{RolesError, WantedRoles},
         sql::Session,
     },
     state::agent::Agent,
@@ -28,8 +28,7 @@ pub(super) async fn keep_reporting(agent: &Agent) {
 }
 
 async fn find_dropped(agent: &Agent) -> Result<Option<String>, RolesError> {
-    let config = agent.config();
-    let wanted = WantedRoles { app: read_app_credentials(&agent.layout, &config)?, pooler: config.has_pooler };
+    let wanted = WantedRoles::read(&agent.layout, &agent.config())?;
     // A name that is new in the Secret has yet to get its database.
     let was_created = agent.server.roles_are_applied(agent.server.postgres.generation(), &wanted);
     let Some(app) = wanted.app.filter(|_| was_created) else { return Ok(None) };
