@@ -121,9 +121,11 @@ impl BufferedPages {
     /// If there is room, an extent with several pages is read whole. That is faster, and the primary probably has the pages between
     /// them in its own kernel's cache. The single pages come last, because they are slow to read.
     #[must_use]
-    pub fn plan_reads(self, memory: Option<u64>) -> Vec<Extent> {
+    pub fn plan_reads(self, memory: Option<u64>, has_huge_pages: bool) -> Vec<Extent> {
+        // Huge pages have a limit of their own.
+        let buffers = if has_huge_pages { 0 } else { self.buffers };
         // More would push out what was read first. An eighth of the memory is left for the sessions.
-        let beside_buffers = |bytes: u64| ((bytes - bytes / 8) / PAGE_BYTES).saturating_sub(self.buffers);
+        let beside_buffers = |bytes: u64| ((bytes - bytes / 8) / PAGE_BYTES).saturating_sub(buffers);
         let mut room = memory.map_or(self.buffers * 8, beside_buffers);
         let mut take = |pages: u64| room.checked_sub(pages).map(|left| room = left).is_some();
         let mut extents = self.extents;
@@ -176,7 +178,7 @@ mod tests {
 
     fn plan(masks: &[u64], buffers: u64, memory_pages: Option<u64>) -> Vec<(u32, u64)> {
         let extents = (0..).zip(masks).map(|(number, &pages)| Extent { fork: TABLE, number, pages }).collect();
-        let reads = BufferedPages { buffers, extents }.plan_reads(memory_pages.map(|pages| pages * PAGE_BYTES));
+        let reads = BufferedPages { buffers, extents }.plan_reads(memory_pages.map(|pages| pages * PAGE_BYTES), false);
         reads.iter().map(|extent| (extent.number, extent.count())).collect()
     }
 
@@ -224,5 +226,11 @@ mod tests {
             (0..100).find(|&minutes| last.is_outdated(90_000, Duration::from_mins(minutes), false))
         });
         assert_eq!(minutes, [0, 1, 3, 63, 63].map(Some));
+    }
+
+    #[test]
+    fn buffers_in_huge_pages_take_nothing_of_the_memory() {
+        let list = || BufferedPages { buffers: 128, extents: vec![Extent { fork: TABLE, number: 0, pages: 1 }] };
+        assert_eq!([false, true].map(|is_huge| list().plan_reads(Some(128 * PAGE_BYTES), is_huge).len()), [0, 1]);
     }
 }

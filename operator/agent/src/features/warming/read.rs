@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use pgherd_backup::memory::observe_memory_limit;
+use pgherd_backup::memory::LimitedGroup;
 use pgherd_core::{
     agent_api::Warming,
     cluster::switchover::MAX_REPLAY_LAG,
@@ -38,8 +38,12 @@ impl Reader {
         if list.is_empty() {
             return Ok(());
         }
-        let memory = agent.config().allowance(observe_memory_limit()).memory;
-        let plan = Arc::new(BufferedPages::parse(&list).ok_or(WarmingError::Format)?.plan_reads(memory));
+        // The node's memory does not count, because other pods need its cache too.
+        let config = agent.config();
+        let memory = config.allowance(LimitedGroup::observe().map(|group| group.limit)).memory;
+        let plan = Arc::new(
+            BufferedPages::parse(&list).ok_or(WarmingError::Format)?.plan_reads(memory, config.size.has_huge_pages),
+        );
         let (began, mut done) = (Instant::now(), 0);
         while done < plan.len() {
             if agent.config().skips_warming {
