@@ -283,6 +283,8 @@ reasons! {
         "run `REINDEX DATABASE NAME`, and then the second statement in the message";
     DatabaseDropped => NeedsYou, "the application's database was dropped",
         "find the drop in this list, and undo it before the primary restarts: `kubectl pgherd look CLUSTER`", "troubleshoot.md#the-applications-database-is-gone";
+    HousekeepingFailed => NeedsYou, "the primary serves, but pgherd can't make its own roles, or the application's role or database",
+        "remove the cause that the message names, and pgherd tries again within about a minute: `kubectl pgherd psql CLUSTER`", "troubleshoot.md#pgherds-own-statements-fail";
     LocaleMissing => NeedsYou, "a database can't be opened because the image lacks its locale",
         "build an image with that locale, for example with `localedef -i de_DE -f UTF-8 de_DE.UTF-8`";
     Md5Passwords => NeedsYou, "a role can't log in because its password is stored as MD5",

@@ -110,19 +110,21 @@ impl LocalSession for OwnSession {
     }
 
     async fn ensure_roles(&self, wanted: &WantedRoles) -> Result<(), PostgresError> {
-        ensure_replication_role(&self.session).await?;
+        // A statement that waits for a lock blocks those of clients behind it. One that fails must not prevent the others.
+        self.session.execute("SET lock_timeout = '2s'").await?;
+        let mut made = ensure_replication_role(&self.session).await;
         if let Some(app) = &wanted.app {
-            ensure_app(&self.session, &self.layout, app).await?;
+            made = made.and(ensure_app(&self.session, &self.layout, app).await);
         }
         if wanted.pooler {
-            ensure_pooler(&self.session).await?;
+            made = made.and(ensure_pooler(&self.session).await);
         }
         if wanted.warming
             && let Err(error) = ensure_buffer_function(&self.session).await
         {
             tracing::info!(%error, "cache warming can't list the buffers, which affects only the speed of queries");
         }
-        Ok(())
+        Ok(made?)
     }
 
     async fn drop_slots(&self, names: &[String]) -> Result<(), SqlError> {

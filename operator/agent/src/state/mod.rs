@@ -4,6 +4,7 @@ pub mod admission;
 pub mod agent;
 pub mod archive;
 pub mod error;
+pub(crate) mod housekeeping;
 pub mod script_runner;
 pub mod server;
 pub mod settings;

@@ -32,7 +32,7 @@ use crate::{
         streaming::StreamingWatch,
         upstream::UpstreamState,
     },
-    state::{admission::Admission, vitals::Vitals},
+    state::{admission::Admission, housekeeping::Housekeeping, vitals::Vitals},
 };
 
 /// A sample older than this says nothing about now.
@@ -84,6 +84,7 @@ pub struct Server {
     pub streaming: StreamingWatch,
     /// When the disk and PostgreSQL last showed that they work.
     pub vitals: Vitals,
+    pub(crate) housekeeping: tokio::sync::Mutex<Housekeeping>,
     samples: watch::Sender<Option<Sample>>,
     wal_rate: Mutex<WalRate>,
     role: watch::Sender<Option<Role>>,
@@ -111,6 +112,7 @@ impl Server {
             admission: Admission::default(),
             streaming: StreamingWatch::default(),
             vitals: Vitals::default(),
+            housekeeping: tokio::sync::Mutex::default(),
             samples: watch::Sender::new(None),
             wal_rate: Mutex::default(),
             role: watch::Sender::new(None),

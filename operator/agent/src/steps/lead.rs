@@ -13,7 +13,7 @@ use pgherd_core::{
     postgres::content::WalPoint,
 };
 
-use super::{data_dir::read_local, follow, gate};
+use super::{data_dir::read_local, follow, gate, housekeeping};
 use crate::{
     base::{clock::Boottime, file_work::remove_stale, layout::slot_name},
     features::upgrade::replica_files::ARCHIVE,
@@ -22,7 +22,6 @@ use crate::{
         error::PostgresError,
         interface::TIMEOUT,
         probe::Sample,
-        roles::WantedRoles,
         sql::SqlError,
     },
     state::{
@@ -38,8 +37,6 @@ use crate::{
 const RECOVERY_TIMEOUT_MS: u64 = 50_000;
 /// How long a change of the synchronous standbys is given to reach every process, before the barrier is taken.
 const SETTLE: Duration = Duration::from_secs(1);
-/// Making roles and a database may take longer than a probe.
-const ROLES_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What the server is to be as primary under this register; `admits_clients` is what its admission says.
 #[must_use]
@@ -116,12 +113,12 @@ pub async fn keep(agent: &Agent, register: &Register) -> Result<(), StepError> {
     pass_barrier(&agent.server, agent.lease.led_term(), &sample);
     drop_slots_of_removed_pods(agent, &sample).await;
     give_up_absent_replicas(agent, &sample).await;
-    remove_rest(agent, register, &sample)?;
+    remove_rest(agent, register, &sample);
     if !admission.is_open(generation) {
         show_closed(agent);
         return Ok(());
     }
-    ensure_roles(agent).await?;
+    housekeeping::keep_roles(agent).await?;
     show_open(agent);
     Ok(())
 }
@@ -188,31 +185,16 @@ fn pass_barrier(server: &Server, term: Option<Term>, sample: &Sample) {
     });
 }
 
-/// Makes the roles once per start of the server and whenever the Secret changed.
-async fn ensure_roles(agent: &Agent) -> Result<(), StepError> {
-    let wanted = WantedRoles::read(&agent.layout, &agent.config()).map_err(PostgresError::from)?;
-    let generation = agent.server.postgres.generation();
-    if agent.server.roles_are_applied(generation, &wanted) {
-        return Ok(());
-    }
-    agent.server.postgres.connect(ROLES_TIMEOUT).await?.ensure_roles(&wanted).await?;
-    // After a clean start the checkpointer plans its first sleep while the server still counts as recovering, so it would ignore
-    // `archive_timeout` for a whole `checkpoint_timeout`. A reload wakes it.
-    agent.server.postgres.reload().await;
-    agent.server.note_roles(generation, wanted);
-    Ok(())
-}
-
 /// What an upgrade left for the replicas goes once they stream.
-fn remove_rest(agent: &Agent, register: &Register, sample: &Sample) -> Result<(), StepError> {
+fn remove_rest(agent: &Agent, register: &Register, sample: &Sample) {
     // A backup is among the standbys too, but only a replica uses one of these slots.
     let streaming = sample.slots.iter().filter(|(_, is_active)| *is_active).count();
     let served = 1 + streaming + usize::from(register.kept().is_some());
-    if served < agent.config().instances as usize {
-        return Ok(());
+    if served >= agent.config().instances as usize
+        && let Err(error) = remove_stale(&agent.layout.pgdata.join(ARCHIVE))
+    {
+        tracing::warn!(%error, file = ARCHIVE, "failed to delete what an upgrade has left for the replicas");
     }
-    let path = agent.layout.pgdata.join(ARCHIVE);
-    remove_stale(&path).map_err(|source| StepError::Files { action: "remove", path, source })
 }
 
 /// A slot of a pod that is gone for good would keep WAL for ever. Only names of ordinals above the number of instances.

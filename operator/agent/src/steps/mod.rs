@@ -13,6 +13,7 @@ pub mod failing;
 pub mod follow;
 pub mod former_data;
 mod gate;
+mod housekeeping;
 pub mod hung;
 pub mod in_place;
 pub mod lead;
@@ -50,6 +51,10 @@ pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Res
     if former_data::settle(agent, register).await? {
         agent.wake.notify_one();
         return Ok(());
+    }
+    if !matches!(step, LocalStep::StartPrimary | LocalStep::KeepPrimary) {
+        agent.server.housekeeping.lock().await.is_data_new =
+            matches!(step, LocalStep::Bootstrap | LocalStep::Restore(_));
     }
     match step {
         LocalStep::Wait(why) => {

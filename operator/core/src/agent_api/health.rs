@@ -36,6 +36,9 @@ pub struct Health {
     /// On a primary: PostgreSQL's error when the poolers' role logs in and looks up a password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pooler_login_error: Option<String>,
+    /// On a primary: why pgherd's own roles, or the application's role and database, can't be made.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub housekeeping_error: Option<String>,
     /// On a primary: for each extension image that is to be removed, what still uses it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub extension_uses: BTreeMap<String, Vec<String>>,

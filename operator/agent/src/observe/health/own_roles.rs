@@ -12,6 +12,7 @@ use super::{TICK, TIMEOUT, await_next_check, build_incident};
 use crate::{
     observe::metrics::role::ensure_role as ensure_metrics_role,
     postgres::{
+        config::Role,
         own_database::ensure_own_database,
         roles::{FIND_VERIFIER, REWIND_FUNCTIONS, RolesError, ensure_replication_role, replace_pooler},
         sql::{Session, SqlError},
@@ -89,7 +90,9 @@ pub(super) async fn keep_repairing(agent: &Agent) {
     let mut repairs = Repairs::default();
     loop {
         let status = agent.board.status();
-        let is_settled = if status.phase == Phase::Primary && status.is_primary {
+        // The voters for which it waits connect as one of these roles.
+        let awaits_voters = matches!(agent.server.role(), Some(Role::Primary { admits_clients: false, .. }));
+        let is_settled = if status.is_primary && (status.phase == Phase::Primary || awaits_voters) {
             let checked = repairs.check_all(agent).await;
             checked.inspect_err(|error| tracing::warn!(%error, "failed to check pgherd's own roles")).unwrap_or(false)
         } else {
@@ -117,6 +120,7 @@ impl Repairs {
     async fn check_all(&mut self, agent: &Agent) -> Result<bool, SqlError> {
         let is_new = ensure_own_database(&agent.layout).await?;
         let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
+        session.execute("SET lock_timeout = '2s'").await?;
         let wanted: Vec<OwnRole> = OwnRole::list_wanted(agent).collect();
         if is_new {
             grant_in_new_database(agent, &session, &wanted).await;

@@ -17,10 +17,18 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
         );
         return Some(Draft::new(ACCESSIBLE, "False", Reason::DatabaseDropped, message));
     }
+    if let Some(error) = primary.and_then(|primary| primary.health.housekeeping_error.as_ref()) {
+        let message = format!("the primary serves, but its roles or databases are incomplete: {error}");
+        return Some(Draft::new(ACCESSIBLE, "False", Reason::HousekeepingFailed, message));
+    }
     let found = primary.and_then(|primary| Some((primary.closed_databases.as_ref()?, primary.closed_roles.as_ref()?)));
     let Some((databases, roles)) = found else {
         // A new primary has yet to look.
-        return input.published(ACCESSIBLE).map(Draft::kept);
+        let of_look = [Reason::Md5Passwords, Reason::LocaleMissing, Reason::DatabaseDropped];
+        return input
+            .published(ACCESSIBLE)
+            .filter(|known| of_look.iter().any(|it| known.reason == *it))
+            .map(Draft::kept);
     };
     let mut texts = Vec::new();
     if !databases.is_empty() {
