@@ -283,6 +283,10 @@ reasons! {
         "run `REINDEX DATABASE NAME`, and then the second statement in the message";
     DatabaseDropped => NeedsYou, "the application's database was dropped",
         "find the drop in this list, and undo it before the primary restarts: `kubectl pgherd look CLUSTER`", "troubleshoot.md#the-applications-database-is-gone";
+    SessionRefused => NeedsYou, "PostgreSQL refuses pgherd's own session",
+        "pgherd repairs the role and the database `postgres` within seconds. If the word stays, read why: `kubectl logs POD -c postgres`", "troubleshoot.md#postgresql-refuses-pgherd";
+    ConnectionsTaken => NeedsYou, "all connections of an instance are taken, so it refuses new clients",
+        "make the applications' pools smaller, add a pooler, or raise `max_connections`: `kubectl edit pgc CLUSTER`", "troubleshoot.md#all-connections-are-taken";
     HousekeepingFailed => NeedsYou, "the primary serves, but pgherd can't make its own roles, or the application's role or database",
         "remove the cause that the message names, and pgherd tries again within about a minute: `kubectl pgherd psql CLUSTER`", "troubleshoot.md#pgherds-own-statements-fail";
     LocaleMissing => NeedsYou, "a database can't be opened because the image lacks its locale",

@@ -244,6 +244,10 @@ impl interface::Postgres for Server {
         Ok(())
     }
 
+    async fn repair_access_alone(&self, _role: &Role, _refusal: &SqlError) -> Result<(), PostgresError> {
+        unreachable!("a simulated server refuses no role")
+    }
+
     async fn reload(&self) {}
 
     async fn connect(&self, time_limit: Duration) -> Result<Box<dyn LocalSession>, SqlError> {
@@ -435,6 +439,7 @@ impl LocalSession for Session {
                 slots: data.slots.clone().into_iter().collect(),
                 stale_slots: Vec::new(),
                 logical_slots: None,
+                access: Default::default(),
                 replies: Vec::new(),
             }
         }))
@@ -474,6 +479,10 @@ impl LocalSession for Session {
 
     async fn checkpoint(&self) -> Result<(), SqlError> {
         self.ask(1_500).await
+    }
+
+    async fn repair_access(&self) -> Result<(), SqlError> {
+        unreachable!("a simulated server refuses no role")
     }
 
     async fn ensure_roles(&self, _wanted: &WantedRoles) -> Result<(), PostgresError> {

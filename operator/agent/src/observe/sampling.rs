@@ -20,8 +20,8 @@ use tokio::{
 use crate::{
     base::{file_work, layout::Layout},
     network::tls::apply_certificates,
-    observe::health::replay::LagWatch,
-    postgres::{interface::LocalSession, probe::Sample, sql::SqlError},
+    observe::health::{own_access::AccessWatch, replay::LagWatch},
+    postgres::{interface::LocalSession, own_access::OwnAccess, probe::Sample, sql::SqlError},
     state::{agent::Agent, server::Server, status},
     volume,
 };
@@ -44,7 +44,7 @@ const LATE: Duration = Duration::from_secs(1);
 pub async fn keep_sampling(agent: Arc<Agent>) {
     let server = &agent.server;
     let mut session: Option<Box<dyn LocalSession>> = None;
-    let mut lag = LagWatch::default();
+    let (mut lag, mut access) = (LagWatch::default(), AccessWatch::default());
     let (mut answered, mut tries) = (0, (0, 0_u32));
     let mut bound = FIRST_TIMEOUT;
     loop {
@@ -56,8 +56,10 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
         }
         let asked = await_sample(&agent, sample(server, &mut session, bound)).await;
         bound = if matches!(asked, Err(SqlError::Timeout)) { (bound * 2).min(LONGEST_TIMEOUT) } else { FIRST_TIMEOUT };
+        access.note(&agent, &asked);
         match asked.inspect_err(|error| tracing::debug!(error = %error, "no sample")).ok().flatten() {
             Some(sample) => {
+                session.take_if(|_| sample.access == OwnAccess::InTheWay);
                 lag.note(&agent, &sample);
                 status::show_sample(&agent, &sample);
                 if sample.receiver.as_ref().is_some_and(|receiver| receiver.silent_ms > KEEPALIVE_MS) {

@@ -152,7 +152,7 @@ fn versioned(folder: &Path, prefix: &str) -> Vec<PathBuf> {
 }
 
 /// The last lines of a program's output, short enough for a status.
-fn last_words(output: &str) -> String {
+pub(super) fn last_words(output: &str) -> String {
     let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let start = lines.len().saturating_sub(4);
     lines.get(start..).unwrap_or_default().join("; ").chars().take(600).collect()

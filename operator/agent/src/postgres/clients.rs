@@ -11,10 +11,11 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use pgherd_core::agent_api::REPLICATION_ROLE;
+use pgherd_core::{agent_api::REPLICATION_ROLE, postgres::memory_guard::ClientKind};
 use tokio::time::{Instant, sleep};
 
 use super::{
+    memory::observe_session,
     sql::{Session, SqlError},
     stray,
 };
@@ -23,6 +24,8 @@ use crate::base::layout::Layout;
 /// Who is authenticating when the look begins may be a replica of pgherd: it has this long to say who it is.
 const GRACE: Duration = Duration::from_millis(100);
 const POLL: Duration = Duration::from_millis(5);
+/// A session that was told to end usually does so within this time.
+const EXIT: Duration = Duration::from_secs(1);
 /// State of a listening socket in /proc/net/tcp.
 const LISTENS: &str = "0A";
 
@@ -77,6 +80,21 @@ pub(super) fn end_all_connections(layout: &Layout) {
     for pid in observe_connected(layout, &BTreeSet::new()) {
         // A process that has ended by itself is fine.
         let _ = kill(Pid::from_raw(pid), Signal::SIGTERM);
+    }
+}
+
+/// Frees one connection, if possible that of an idle session, and otherwise that of a new one. Waits a moment until it is free.
+pub(super) async fn end_one_client(layout: &Layout) {
+    let sessions = stray::processes(&layout.pgdata)
+        .into_iter()
+        .filter_map(|pid| Some((observe_session(pid)? == ClientKind::IdleSession, pid)));
+    let Some((is_idle, pid)) = sessions.max() else { return };
+    tracing::warn!(%pid, is_idle, "superusers have taken every connection, so a session is ended to make room for the agent");
+    // A process that has ended by itself is fine.
+    let _ = kill(pid, Signal::SIGTERM);
+    let began = Instant::now();
+    while stray::read_state(pid.as_raw()).is_some() && began.elapsed() < EXIT {
+        sleep(POLL).await;
     }
 }
 

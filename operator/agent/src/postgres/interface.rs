@@ -63,6 +63,8 @@ pub trait Postgres: Send + Sync {
     /// The same for a role that is new to the running server. What somebody set by ALTER SYSTEM goes, and the server is told in any case: whoever
     /// asked before may have been cut off after the files were written.
     async fn change_role(&self, role: &Role) -> Result<(), PostgresError>;
+    /// Does the work of [`LocalSession::repair_access`] on a stopped primary that has refused the agent with this error.
+    async fn repair_access_alone(&self, role: &Role, refusal: &SqlError) -> Result<(), PostgresError>;
     /// Has the server read its certificates again.
     async fn reload(&self);
     /// A session on the server, whose every question may take so long.
@@ -106,6 +108,8 @@ pub trait LocalSession: Send + Sync {
     async fn checkpoint(&self) -> Result<(), SqlError>;
     /// Fills most of the present WAL segment.
     async fn fill_segment(&self) -> Result<(), SqlError>;
+    /// Gives the agent its role and its database back.
+    async fn repair_access(&self) -> Result<(), SqlError>;
     /// Makes the replication role, and those that are wanted besides.
     async fn ensure_roles(&self, wanted: &WantedRoles) -> Result<(), PostgresError>;
     /// Drops these physical slots. A standby drops before them what it kept of an earlier time as primary.

@@ -41,6 +41,8 @@ use super::{
     interface::{LocalSession, Postgres, UpstreamSession},
     lockout::{LockoutWatch, session::FallbackSession, wal::WalReader},
     log::LogWatch,
+    own_access::repair_alone,
+    own_database::is_missing,
     priority,
     process::{Process, ProcessState, StopMode},
     reserved::reserve_connection,
@@ -290,6 +292,13 @@ impl Postgres for LocalPostgres {
         }
         self.process.reload().await;
         Ok(())
+    }
+
+    async fn repair_access_alone(&self, role: &Role, refusal: &SqlError) -> Result<(), PostgresError> {
+        let config = self.config();
+        apply_start_config(&self.layout, &config, role, &self.pod)?;
+        let options = self.choose_options(&Binaries::observe()?, role, &config).await?;
+        Ok(repair_alone(&self.layout.pgdata, &options, is_missing(refusal)).await?)
     }
 
     async fn reload(&self) {

@@ -99,6 +99,13 @@ fn observe_purpose(pid: i32, pgdata: &Path) -> Purpose {
     }
 }
 
+/// None unless this process is the session of a client, which counts against `max_connections`.
+pub(super) fn observe_session(pid: Pid) -> Option<ClientKind> {
+    let title = stray::read_title(pid);
+    let Purpose::Client(kind) = find_purpose(&title) else { return None };
+    (!is_own_backend(pid.as_raw()) && !stray::is_of_kind(&title, "walsender ")).then_some(kind)
+}
+
 /// The title of a session has its role, its database, then `[local]` or an address with a port in brackets, and what it does.
 fn find_purpose(title: &str) -> Purpose {
     let title = title.split('\0').next().unwrap_or_default().trim_end();

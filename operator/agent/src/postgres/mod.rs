@@ -24,6 +24,7 @@ pub mod log_clues;
 pub mod log_recovery;
 mod log_repeats;
 pub(crate) mod memory;
+pub mod own_access;
 pub mod own_backends;
 pub mod own_database;
 pub mod parameters;

@@ -9,8 +9,9 @@ use super::sql::{Session, SqlError};
 use crate::base::layout::Layout;
 
 pub(super) const OWN_DATABASE: &str = "postgres";
-/// Stands in while [`OWN_DATABASE`] is missing. A session there must be short, because it blocks every `CREATE DATABASE`.
+/// Stands in while [`OWN_DATABASE`] is missing or closed. A session there must be short, because it blocks every `CREATE DATABASE`.
 pub(super) const STAND_IN: &str = "template1";
+pub(super) const CREATE_OWN_DATABASE: &str = "CREATE DATABASE postgres TEMPLATE template0";
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -28,7 +29,7 @@ pub async fn ensure_own_database(layout: &Layout) -> Result<bool, SqlError> {
     tracing::warn!("the database postgres does not exist; creating it again");
     let session = Session::connect_own(layout, STAND_IN, TIMEOUT).await?;
     session.execute("SET synchronous_commit = local").await?;
-    match session.execute(&format!("CREATE DATABASE {OWN_DATABASE} TEMPLATE template0")).await {
+    match session.execute(CREATE_OWN_DATABASE).await {
         // Somebody else may have created it meanwhile.
         Err(error) if Session::connect_own(layout, OWN_DATABASE, TIMEOUT).await.is_err() => Err(error),
         _ => Ok(true),

@@ -14,6 +14,7 @@ use tokio_postgres::{Row, Statement};
 
 use super::{
     commit_wait::{Checkpointer, CommitWait},
+    own_access::{OWN_ACCESS, OwnAccess},
     sql::{Session, SqlError},
 };
 use crate::base::clock::Boottime;
@@ -55,6 +56,8 @@ pub struct Sample {
     /// Set if the server admits no session. The sample is then taken from its files, its processes and its log. Both positions are the end
     /// of its WAL, the version has no minor number, and its slots and its parameters are not known.
     pub lockout: Option<Lockout>,
+    /// Whether the agent could open another session. A standby that refuses it is sampled as in a lockout, but it serves its clients.
+    pub access: OwnAccess,
     /// `server_version_num`.
     pub server_version: u32,
     /// The database system identifier.
@@ -158,8 +161,11 @@ pub(super) async fn observe_sample(
     commit_wait: &CommitWait,
 ) -> Result<Sample, SqlError> {
     let at = Boottime::now();
-    let answers = session.query_all(&[STATE, RECEIVER, STANDBYS, SLOTS, LOGICAL_SLOTS], prepared).await?;
-    let [state, receiver, standbys, slots, logical_slots] = answers.as_slice() else { return Err(SqlError::Timeout) };
+    let answers = session.query_all(&[STATE, RECEIVER, STANDBYS, SLOTS, LOGICAL_SLOTS, OWN_ACCESS], prepared).await?;
+    let [state, receiver, standbys, slots, logical_slots, access] = answers.as_slice() else {
+        return Err(SqlError::Timeout);
+    };
+    let access = OwnAccess::read(access.first().ok_or(SqlError::Timeout)?)?;
     let row = state.first().ok_or(SqlError::Timeout)?;
     let in_recovery: bool = row.get(0);
     let receiver = receiver.first().filter(|_| in_recovery).map(read_receiver);
@@ -181,6 +187,7 @@ pub(super) async fn observe_sample(
         generation,
         in_recovery,
         lockout: None,
+        access,
         server_version: u32::try_from(row.get::<_, i32>(1)).unwrap_or_default(),
         system_id: row.get(2),
         segment_bytes: u64::try_from(row.get::<_, i64>(3)).unwrap_or_default(),

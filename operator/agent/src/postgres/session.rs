@@ -17,6 +17,7 @@ use super::{
     error::PostgresError,
     former_slots::replace_with_copies,
     interface::LocalSession,
+    own_access::REPAIR,
     probe::{Replication, Sample, observe_replication, observe_sample},
     roles::{WantedRoles, ensure_app, ensure_pooler, ensure_replication_role},
     sql::{Session, SqlError},
@@ -107,6 +108,10 @@ impl LocalSession for OwnSession {
 
     async fn fill_segment(&self) -> Result<(), SqlError> {
         self.session.execute(FILL_SEGMENT).await
+    }
+
+    async fn repair_access(&self) -> Result<(), SqlError> {
+        self.session.execute(REPAIR).await
     }
 
     async fn ensure_roles(&self, wanted: &WantedRoles) -> Result<(), PostgresError> {

@@ -6,7 +6,12 @@ use std::{fs, path::Path, time::Duration};
 use futures::future::try_join_all;
 use pgherd_backup::replication::settings::{render_options, settings_of_superuser};
 use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
-use tokio_postgres::{Client, NoTls, Row, Socket, Statement, tls::MakeTlsConnect, types::ToSql};
+use tokio_postgres::{
+    Client, NoTls, Row, Socket, Statement,
+    error::{DbError, SqlState},
+    tls::MakeTlsConnect,
+    types::ToSql,
+};
 
 use super::{own_backends::OwnBackend, stray};
 use crate::base::layout::Layout;
@@ -14,6 +19,14 @@ use crate::base::layout::Layout;
 /// Classes of SQLSTATE that pass: insufficient resources, and operator intervention, to which "the database system is starting up"
 /// (57P03) and everything else belongs that a server says before it lets anybody in, or while it ends.
 const PASSING: [&str; 2] = ["53", "57"];
+/// The role is missing or may not log in; it is no superuser; as such it has a limit; the database is missing; the database is closed.
+const SHUT_OUT: [SqlState; 5] = [
+    SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
+    SqlState::INSUFFICIENT_PRIVILEGE,
+    SqlState::TOO_MANY_CONNECTIONS,
+    SqlState::UNDEFINED_DATABASE,
+    SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+];
 
 /// For this long, a server that starts is left alone.
 const QUIET_START: Duration = Duration::from_secs(30);
@@ -41,6 +54,9 @@ pub enum SqlError {
     /// No answer in time.
     #[error("PostgreSQL did not answer in time")]
     Timeout,
+    /// The session's role has lost its rights, so PostgreSQL hides a part of each answer.
+    #[error("the role {SUPERUSER} is no superuser")]
+    NoSuperuser,
     /// The server admits no session, and the way without one has failed.
     #[error("PostgreSQL admits no session, and pgherd failed to {action} without one")]
     WithoutSession {
@@ -59,6 +75,26 @@ impl SqlError {
         let said = source.as_db_error()?;
         let passes = PASSING.iter().any(|class| said.code().code().starts_with(class));
         (!passes).then(|| said.message())
+    }
+
+    /// Every connection is taken, even those for superusers.
+    pub(crate) fn is_full(&self) -> bool {
+        self.find_login_error()
+            .is_some_and(|said| *said.code() == SqlState::TOO_MANY_CONNECTIONS && said.routine() == Some("InitProcess"))
+    }
+
+    /// Somebody has changed the role or the database `postgres` so that the agent can't work. The server itself is healthy, and all
+    /// its replicas have the same change.
+    pub(crate) fn is_shut_out(&self) -> bool {
+        let is_of_catalog = |said: &DbError| {
+            // A file that can't be read has some of these codes too, and the text depends on the language.
+            SHUT_OUT.contains(said.code()) && matches!(said.file(), Some("miscinit.c" | "postinit.c" | "guc.c"))
+        };
+        matches!(self, Self::NoSuperuser) || self.find_login_error().is_some_and(is_of_catalog)
+    }
+
+    fn find_login_error(&self) -> Option<&DbError> {
+        if let Self::Connect(source) = self { source.as_db_error() } else { None }
     }
 }
 
@@ -90,10 +126,20 @@ impl Drop for Session {
 impl Session {
     /// With this instance's own server, as [`Self::connect`].
     pub async fn connect_own(layout: &Layout, database: &str, time_limit: Duration) -> Result<Self, SqlError> {
+        Self::connect_own_with(layout, database, &[], time_limit).await
+    }
+
+    /// The same with more settings.
+    pub(super) async fn connect_own_with(
+        layout: &Layout,
+        database: &str,
+        more: &[(&str, &str)],
+        time_limit: Duration,
+    ) -> Result<Self, SqlError> {
         if has_just_begun_starting(&layout.pgdata) {
             return Err(SqlError::Starting);
         }
-        Self::connect(&layout.socket_dir, layout.postgres_port, database, time_limit).await
+        Self::connect_with(&layout.socket_dir, layout.postgres_port, database, more, time_limit).await
     }
 
     /// Connects to `database`; the connection and every statement on it may take up to `time_limit`.
@@ -126,6 +172,11 @@ impl Session {
         let connect = timeout(time_limit, config.connect(tls)).await.map_err(|_| SqlError::Timeout)?;
         let (client, connection) = connect.map_err(SqlError::Connect)?;
         Ok(Self { client, connection: tokio::spawn(async move { drop(connection.await) }), time_limit, own: None })
+    }
+
+    /// The server has ended it.
+    pub(super) fn is_closed(&self) -> bool {
+        self.client.is_closed()
     }
 
     /// Runs a query and returns its rows.

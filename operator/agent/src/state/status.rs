@@ -17,6 +17,7 @@ use crate::{
     base::{layout::Layout, status_board::Board},
     postgres::{
         config::{Role, copies_slots, observe_altered_settings},
+        own_access::OwnAccess,
         probe::{ReceiverSample, Sample},
         slot_files::observe_logical_slots,
     },
@@ -82,7 +83,8 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         (status.postgres_up, status.health.is_wal_destroyed) = (true, false);
         status.is_primary = !sample.in_recovery;
         status.admits_clients = !sample.in_recovery && agent.server.admission.is_open(sample.generation);
-        status.server_version = sample.lockout.is_none().then_some(sample.server_version);
+        status.server_version = (sample.lockout.is_none() && !matches!(sample.access, OwnAccess::Refused(_)))
+            .then_some(sample.server_version);
         status.system_id = Some(sample.system_id.clone());
         status.received_lsn = sample.received;
         status.replayed_lsn = sample.replayed;

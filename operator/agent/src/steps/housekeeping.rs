@@ -64,6 +64,11 @@ async fn advance(agent: &Agent, work: &mut RolesWork) {
     work.running = None;
     let error = match outcome {
         Ok(Ok(())) => return agent.server.note_roles(work.generation, work.wanted.clone()),
+        // The status has a word of its own for that.
+        Ok(Err(PostgresError::Sql(error))) if error.is_full() => {
+            work.next_at = Instant::now() + 5 * MOMENT;
+            return;
+        }
         Ok(Err(error)) => error.to_string(),
         Err(panic) => panic.to_string(),
     };

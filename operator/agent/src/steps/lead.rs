@@ -13,7 +13,7 @@ use pgherd_core::{
     postgres::content::WalPoint,
 };
 
-use super::{data_dir::read_local, follow, gate, housekeeping};
+use super::{data_dir::read_local, follow, gate, housekeeping, own_access};
 use crate::{
     base::{clock::Boottime, file_work::remove_stale, layout::slot_name},
     features::upgrade::replica_files::ARCHIVE,
@@ -100,6 +100,9 @@ pub async fn keep(agent: &Agent, register: &Register) -> Result<(), StepError> {
     // Read once: what passes right now is written at the next turn, which it has asked for.
     let admits = admission.admits(generation);
     apply_settings(agent, register, admits).await?;
+    if own_access::repair(agent, &primary_role(register, admits)).await {
+        return Ok(());
+    }
     if admits && admission.note_open(generation) {
         // The roles were made before clients were refused: nobody waits for another look at them.
         show_open(agent);
@@ -145,7 +148,7 @@ fn show_no_answer(agent: &Agent) {
         phase @ (Phase::Primary | Phase::Promoting) => (phase, "PostgreSQL does not answer"),
         _ => (Phase::Starting, "PostgreSQL starts as primary"),
     };
-    agent.board.set_phase(phase, message);
+    agent.board.set_phase(phase, agent.board.status().health.refused_session.as_deref().unwrap_or(message));
 }
 
 /// Renders the configuration and lets the server read it if it changed.

@@ -19,6 +19,7 @@ pub mod in_place;
 pub mod lead;
 pub mod lower;
 pub mod origin;
+mod own_access;
 pub mod promote;
 pub mod rebuild;
 mod recycled_wal;

@@ -107,7 +107,13 @@ pub async fn await_replay_of(agent: &Agent, placed: Lsn, deadline: Instant) -> R
     while Instant::now() < deadline {
         let mut pause = poll_pause(started.elapsed(), POLL);
         if session.as_ref().is_none_or(|open| open.generation() != server.postgres.generation()) {
-            session = server.postgres.connect(TIMEOUT).await.ok();
+            let opened = server.postgres.connect(TIMEOUT).await;
+            match &opened {
+                Err(error) if error.is_full() => waiting_for = "all of PostgreSQL's connections are taken",
+                Err(error) if error.refusal().is_some() => waiting_for = "PostgreSQL refuses the agent's session",
+                _ => {}
+            }
+            session = opened.ok();
         }
         match &session {
             None => pause = RECONNECT,
@@ -192,6 +198,7 @@ mod tests {
             slots: Vec::new(),
             stale_slots: Vec::new(),
             logical_slots: None,
+            access: Default::default(),
             replies: Vec::new(),
         }
     }

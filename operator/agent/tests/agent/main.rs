@@ -44,6 +44,7 @@ mod restores;
 mod resume;
 mod rewind_wal;
 mod scripts;
+mod serving;
 mod sessions;
 mod settings;
 mod slow_disks;

@@ -39,6 +39,12 @@ pub struct Health {
     /// On a primary: why pgherd's own roles, or the application's role and database, can't be made.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub housekeeping_error: Option<String>,
+    /// What PostgreSQL says when it refuses the agent's session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused_session: Option<String>,
+    /// For some seconds, the server has had no connection left for an ordinary role.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub are_connections_taken: bool,
     /// On a primary: for each extension image that is to be removed, what still uses it.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub extension_uses: BTreeMap<String, Vec<String>>,

@@ -6,6 +6,7 @@ mod app_database;
 pub mod checksums;
 mod cleanup;
 mod extension_uses;
+pub(crate) mod own_access;
 pub mod own_roles;
 pub mod replay;
 mod silent_replicas;

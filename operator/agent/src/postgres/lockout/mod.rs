@@ -1,5 +1,5 @@
 //! A standby can have consistent data, replay WAL, and still admit no session; [`Lockout`] has the causes. After a crash of the primary
-//! only a promotion ends that state, so no step of a recovery may need SQL.
+//! only a promotion ends that state, so no step of a recovery may need SQL. The same holds if it refuses only the agent.
 //!
 //! The steps do not have to know of this. Their session ([`session`]) uses SQL while it can. Otherwise it observes the server from
 //! outside ([`sample`]), and promotes it by a signal. This file finds out which of the two applies.
@@ -11,7 +11,7 @@ pub(crate) mod wal;
 use std::{
     error::Error,
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -23,6 +23,7 @@ use self::wal::WalReader;
 use super::{
     commit_wait::CommitWait,
     log::LogWatch,
+    session::OwnSession,
     sql::{SUPERUSER, SqlError},
     stray,
 };
@@ -40,6 +41,8 @@ pub(super) struct LockoutWatch {
     /// A session has had a timeout, whose cause may still be there.
     has_timed_out: AtomicBool,
     wal: WalReader,
+    /// The agent's sessions in its own database.
+    sessions: Mutex<Vec<Weak<OwnSession>>>,
     pub(super) commit_wait: Arc<CommitWait>,
 }
 
@@ -51,6 +54,7 @@ impl LockoutWatch {
             has_opened: AtomicBool::new(false),
             has_timed_out: AtomicBool::new(false),
             wal: WalReader::default(),
+            sessions: Mutex::default(),
             commit_wait: Arc::default(),
         })
     }
@@ -84,8 +88,23 @@ impl LockoutWatch {
         let pgdata = &self.layout.pgdata;
         let mut titles =
             stray::of_kind(pgdata, &format!("{SUPERUSER} postgres [local]")).into_iter().map(stray::read_title);
-        titles.any(|title| title.trim_end_matches(['\0', ' ']).ends_with(" waiting"))
-            && !stray::of_kind(pgdata, "startup ").is_empty()
+        titles.any(|title| title.trim_end_matches(['\0', ' ']).ends_with(" waiting")) && self.is_recovering()
+    }
+
+    fn is_recovering(&self) -> bool {
+        !stray::of_kind(&self.layout.pgdata, "startup ").is_empty()
+    }
+
+    fn note_session(&self, session: &Arc<OwnSession>) {
+        let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+        sessions.retain(|known| known.strong_count() > 0);
+        sessions.push(Arc::downgrade(session));
+    }
+
+    /// An open session that takes samples. Those run only short statements and no transaction, so a step can share one.
+    fn find_shared_session(&self) -> Option<Arc<OwnSession>> {
+        let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+        sessions.iter().filter_map(Weak::upgrade).find(|open| open.sampling.initialized() && !open.session.is_closed())
     }
 }
 

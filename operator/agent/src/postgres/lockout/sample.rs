@@ -15,6 +15,7 @@ use crate::{
         commit_wait::Checkpointer,
         config::observe_major,
         greeting::{greet, locate_socket},
+        own_access::OwnAccess,
         probe::{ReceiverSample, Sample},
         sql::SqlError,
         stray,
@@ -46,10 +47,11 @@ impl LockoutWatch {
         answer.map_err(failed_to("reach the postmaster"))
     }
 
-    /// Call [`Self::await_postmaster`] first, so that the configuration in the files is the one in force.
+    /// Call [`Self::await_postmaster`] first, so that the configuration in the files is the one in force. Without a `lockout`,
+    /// the server refuses only the agent.
     pub(super) async fn sample(
         &self,
-        lockout: Lockout,
+        lockout: Option<Lockout>,
         generation: u64,
         pauses: &mut Pauses,
     ) -> Result<Sample, SqlError> {
@@ -78,7 +80,8 @@ impl LockoutWatch {
             at,
             generation,
             in_recovery: true,
-            lockout: Some(lockout),
+            lockout,
+            access: if lockout.is_some() { OwnAccess::Open } else { OwnAccess::Refused(None) },
             server_version: observe_major(pgdata) * 10_000,
             system_id: control.system_id,
             segment_bytes: control.segment_bytes,

@@ -10,20 +10,27 @@ use tokio::{
 };
 
 use super::{LockoutWatch, failed_to, sample::Pauses};
-use crate::postgres::{
-    binaries::Binaries,
-    clients::end_all_connections,
-    error::PostgresError,
-    interface::LocalSession,
-    own_database::{OWN_DATABASE, STAND_IN, ensure_own_database, is_missing},
-    probe::{Replication, Sample},
-    roles::WantedRoles,
-    session::OwnSession,
-    sql::{Session, SqlError},
+use crate::{
+    postgres::{
+        binaries::Binaries,
+        clients::{end_all_connections, end_one_client},
+        error::PostgresError,
+        interface::LocalSession,
+        own_access::OwnAccess,
+        own_database::{OWN_DATABASE, STAND_IN, ensure_own_database},
+        probe::{Replication, Sample},
+        roles::WantedRoles,
+        session::OwnSession,
+        sql::{Session, SqlError},
+    },
+    volume::folders::may_exist,
 };
 
 /// How often a promotion checks whether the lockout has ended.
 const POLL: Duration = Duration::from_millis(20);
+/// Whatever the user has tuned, a sample needs no temporary file, no compiler and no worker.
+const SETTINGS: [(&str, &str); 4] =
+    [("work_mem", "4MB"), ("temp_file_limit", "-1"), ("jit", "off"), ("max_parallel_workers_per_gather", "0")];
 
 pub(in crate::postgres) struct FallbackSession {
     watch: Arc<LockoutWatch>,
@@ -36,7 +43,8 @@ pub(in crate::postgres) struct FallbackSession {
 /// How the server can be reached at present.
 enum Access {
     Sql(Arc<OwnSession>),
-    Outside(Lockout),
+    /// Without a lockout, the standby refuses only the agent.
+    Outside(Option<Lockout>),
 }
 
 impl FallbackSession {
@@ -52,27 +60,52 @@ impl FallbackSession {
     }
 
     async fn access(&self) -> Result<Access, SqlError> {
-        match self.watch.observe() {
-            Some(lockout) => self.watch.await_postmaster(self.time_limit).await.map(|()| Access::Outside(lockout)),
-            None => self.sql().await.map(Access::Sql),
+        if let Some(lockout) = self.watch.observe() {
+            return self.watch.await_postmaster(self.time_limit).await.map(|()| Access::Outside(Some(lockout)));
+        }
+        match self.sql().await {
+            Err(error) if error.is_shut_out() && self.watch.is_recovering() => Ok(Access::Outside(None)),
+            session => session.map(Access::Sql),
         }
     }
 
-    /// The session in pgherd's own database. While that is missing, each call gets a new session in another one.
+    /// A session for short statements, even if the server admits no new one. A refusal also proves that the postmaster has passed on
+    /// every earlier reload, and a shared session reads the configuration before its next statement.
     async fn sql(&self) -> Result<Arc<OwnSession>, SqlError> {
-        match self.own_sql().await {
-            Err(error) if is_missing(&error) => self.connect(STAND_IN).await,
+        match self.unshared_sql().await {
+            Err(error) if error.is_shut_out() => self.watch.find_shared_session().ok_or(error),
+            Err(error) if error.is_full() => match self.watch.find_shared_session() {
+                Some(shared) => Ok(shared),
+                None => self.replace_client().await,
+            },
             own => own,
         }
     }
 
+    /// The session in pgherd's own database. While that is missing or closed, each call gets a new session in another one.
+    async fn unshared_sql(&self) -> Result<Arc<OwnSession>, SqlError> {
+        match self.own_sql().await {
+            Err(error) if error.is_shut_out() => {
+                self.connect(STAND_IN).await.map_err(|second| if second.is_shut_out() { error } else { second })
+            }
+            own => own,
+        }
+    }
+
+    /// Ends one client, and takes its connection. Without any session, the agent could neither promote the server nor show that it serves.
+    async fn replace_client(&self) -> Result<Arc<OwnSession>, SqlError> {
+        end_one_client(&self.watch.layout).await;
+        self.unshared_sql().await
+    }
+
     async fn own_sql(&self) -> Result<Arc<OwnSession>, SqlError> {
-        self.sql.get_or_try_init(|| self.connect(OWN_DATABASE)).await.cloned()
+        let connect = async || self.connect(OWN_DATABASE).await.inspect(|session| self.watch.note_session(session));
+        self.sql.get_or_try_init(connect).await.cloned()
     }
 
     async fn connect(&self, database: &str) -> Result<Arc<OwnSession>, SqlError> {
         let (layout, generation, time_limit) = (&self.watch.layout, self.generation, self.time_limit);
-        let session = self.watch.note(Session::connect_own(layout, database, time_limit).await)?;
+        let session = self.watch.note(Session::connect_own_with(layout, database, &SETTINGS, time_limit).await)?;
         let (layout, commit_wait) = (layout.clone(), Arc::clone(&self.watch.commit_wait));
         Ok(Arc::new(OwnSession { session, sampling: OnceCell::new(), generation, layout, commit_wait, time_limit }))
     }
@@ -97,12 +130,16 @@ impl LocalSession for FallbackSession {
     }
 
     async fn sample(&self) -> Result<Sample, SqlError> {
-        match self.access().await? {
-            Access::Sql(session) => self.watch.note(session.sample().await),
+        let mut sample = match self.access().await? {
+            Access::Sql(session) => self.watch.note(session.sample().await)?,
             Access::Outside(lockout) => {
-                self.watch.sample(lockout, self.generation, &mut *self.pauses.lock().await).await
+                self.watch.sample(lockout, self.generation, &mut *self.pauses.lock().await).await?
             }
+        };
+        if let OwnAccess::Refused(said) = &mut sample.access {
+            *said = self.connect(OWN_DATABASE).await.err().map(|error| error.to_string());
         }
+        Ok(sample)
     }
 
     async fn replication(&self) -> Result<Option<Replication>, SqlError> {
@@ -134,18 +171,31 @@ impl LocalSession for FallbackSession {
     async fn promote(&self, pass: &Pass) -> Result<(), SqlError> {
         if let Access::Outside(lockout) = self.access().await? {
             tracing::info!(?lockout, "PostgreSQL admits no session, so it is promoted by a signal");
-            timeout(self.time_limit, self.promote_by_signal()).await.map_err(|_| SqlError::Timeout)??;
+            match timeout(self.time_limit, self.promote_by_signal()).await.map_err(|_| SqlError::Timeout)? {
+                // The recovery has ended. Only now can the agent's access be repaired.
+                Err(error) if error.is_shut_out() && !may_exist(&self.watch.layout.pgdata.join("standby.signal")) => {
+                    return Ok(());
+                }
+                promoted => promoted?,
+            }
         }
         // After a signal, this only waits until the server takes writes.
         self.sql().await?.promote(pass).await
     }
 
     async fn checkpoint(&self) -> Result<(), SqlError> {
-        self.sql().await?.checkpoint().await
+        self.unshared_sql().await?.checkpoint().await
     }
 
     async fn fill_segment(&self) -> Result<(), SqlError> {
-        self.sql().await?.fill_segment().await
+        self.unshared_sql().await?.fill_segment().await
+    }
+
+    async fn repair_access(&self) -> Result<(), SqlError> {
+        let session = self.sql().await?;
+        // This fails if the session has no superuser's rights.
+        session.sample().await?;
+        session.repair_access().await
     }
 
     async fn ensure_roles(&self, wanted: &WantedRoles) -> Result<(), PostgresError> {

@@ -9,6 +9,9 @@ use super::{Draft, StatusInput, name_some};
 
 /// None where nothing is known to be closed: it is worth no line then.
 pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
+    if let Some(refusal) = find_refusal(input) {
+        return Some(refusal);
+    }
     let primary = input.holder_status().filter(|status| status.is_primary);
     if let Some(name) = primary.and_then(|primary| primary.health.dropped_database.as_ref()) {
         let message = format!(
@@ -46,6 +49,20 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
     }
     let reason = if databases.is_empty() { Reason::Md5Passwords } else { Reason::LocaleMissing };
     (!texts.is_empty()).then(|| Draft::new(ACCESSIBLE, "False", reason, texts.join("; ")))
+}
+
+/// An instance refuses its agent, or all new clients.
+fn find_refusal(input: &StatusInput<'_>) -> Option<Draft> {
+    let all = || input.observed.pods.iter().filter_map(|pod| pod.status());
+    if let Some((pod, said)) = all().find_map(|status| Some((&status.pod, status.health.refused_session.as_ref()?))) {
+        let message =
+            format!("{pod} refuses pgherd, which needs the superuser postgres and the database postgres: {said}");
+        return Some(Draft::new(ACCESSIBLE, "False", Reason::SessionRefused, message));
+    }
+    let full: Vec<String> = all().filter(|it| it.health.are_connections_taken).map(|it| it.pod.clone()).collect();
+    let message =
+        format!("all connections of {} are taken (max_connections), so new clients are refused", name_some(&full));
+    (!full.is_empty()).then(|| Draft::new(ACCESSIBLE, "False", Reason::ConnectionsTaken, message))
 }
 
 /// The condition `SpecFollowed` while `tls.altNames` has no certificate of pgherd's to go into.

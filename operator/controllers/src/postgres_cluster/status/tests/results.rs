@@ -219,3 +219,19 @@ fn in_mode_preferred_commits_never_wait_for_no_replica_and_that_mode_is_not_advi
     assert_eq!(value(&waiting, "PrimaryAvailable").1, "CommitsWait");
     assert!(!condition(&waiting, "PrimaryAvailable").message.contains("set spec.synchronous.mode"));
 }
+
+#[test]
+fn a_refusal_a_full_server_and_failed_housekeeping_are_named_while_the_primary_stays_available() {
+    let mut cluster = Healthy::new();
+    let healthy = cluster.primary().health.clone();
+    cluster.primary().health.housekeeping_error = Some("no template".into());
+    assert_eq!(cluster.attention_at(1), "HousekeepingFailed");
+    cluster.primary().health.are_connections_taken = true;
+    assert_eq!(cluster.attention_at(2), "ConnectionsTaken");
+    cluster.primary().health.refused_session = Some("not permitted to log in".into());
+    assert_eq!(cluster.attention_at(3), "SessionRefused");
+    assert!(cluster.message("Accessible").ends_with("not permitted to log in"));
+    assert_eq!(value(&cluster.0.cluster.status, "PrimaryAvailable").0, "True");
+    cluster.primary().health = healthy;
+    assert_eq!(cluster.attention_at(4), "");
+}
