@@ -149,6 +149,7 @@ fn check_volumes(agent: &Agent, wal_written_before: Option<SystemTime>) -> Optio
     let fault = written.err().as_ref().and_then(name_fault).or(is_full.then_some(VolumeFault::Full));
     agent.board.update(|status| {
         (status.volume, status.wal_volume, status.health.volume_fault) = (room, wal_room, fault);
+        status.health.volume_usage.take_if(|_| !is_full);
         // Only a sample of the running server ends this.
         status.volume_nearly_full |= is_full;
     });

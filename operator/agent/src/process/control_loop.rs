@@ -145,6 +145,7 @@ async fn decide_and_act(agent: &Agent, retries: &mut Retries) -> Result<(), Step
     {
         return Err(StepError::ends_at_once(agent.server.postgres.log()));
     }
+    steps::room::prepare(agent, &next).await;
     if matches!(next, LocalStep::StartPrimary | LocalStep::ContinueTimeline) {
         volume::validate_room(&agent.layout)?;
     }

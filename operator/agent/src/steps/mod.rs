@@ -28,6 +28,7 @@ mod relink;
 pub mod replace;
 pub mod replay_end;
 pub mod retire;
+pub(crate) mod room;
 pub mod seal;
 pub mod standby;
 pub mod stop;

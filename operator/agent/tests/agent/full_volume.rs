@@ -2,6 +2,10 @@
 
 use std::path::Path;
 
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
 use pgherd_backup::wal::missing_segments;
 use pgherd_core::{
@@ -132,4 +136,50 @@ async fn a_full_instance_without_a_store_frees_its_wal_and_starts() {
     wait_write(&only, "INSERT INTO public.rows VALUES (1)").await;
     assert!(only.count_rows().await > rows);
     only.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn what_a_start_would_delete_does_not_keep_a_crashed_instance_down() {
+    if ran_on_small_volume() {
+        return;
+    }
+    let (cluster, mut only) = start_with_slot("unused").await;
+    wait_write(&only, "INSERT INTO public.rows VALUES (1)").await;
+    let rows = "SELECT repeat('x', 1000) FROM generate_series(1, 50000)";
+    for garbage in
+        ["DECLARE big CURSOR WITH HOLD FOR", "CREATE TEMP TABLE big AS", "CREATE UNLOGGED TABLE public.big AS"]
+    {
+        let client = session(&only, "app").await;
+        client.execute(&format!("{garbage} {rows}; CHECKPOINT")).await.unwrap();
+        // A session that sees the postmaster die would still delete its files.
+        let pid = client.query("SELECT pg_backend_pid()", &[]).await.unwrap()[0].get(0);
+        kill(Pid::from_raw(pid), Signal::SIGSTOP).unwrap();
+        only.lose_power().await;
+        let ballast = fill_volume(&cluster);
+        only = cluster.start("c-0", "uid-0");
+        wait_for(&only, "primary again", |status| status.is_primary && status.admits_clients).await;
+        assert_eq!(only.count_rows().await, 1, "{garbage}");
+        std::fs::remove_file(ballast).unwrap();
+    }
+
+    // After a clean stop, an unlogged table is data.
+    wait_write(&only, "INSERT INTO public.big VALUES ('kept')").await;
+    only.terminate().await;
+    let ballast = fill_volume(&cluster);
+    cluster.register.edit(|register| register.released = false);
+    let only = cluster.start("c-0", "uid-0");
+    wait_for(&only, "naming the largest file", |status| format!("{:?}", status.health).contains("ballast")).await;
+    std::fs::remove_file(ballast).unwrap();
+    wait_for(&only, "primary again", |status| status.is_primary && status.admits_clients).await;
+    assert_eq!(session(&only, "app").await.query("TABLE public.big", &[]).await.unwrap().len(), 1);
+    only.terminate().await;
+}
+
+/// Takes the last free byte with a file, and returns that file.
+fn fill_volume(cluster: &Cluster) -> std::path::PathBuf {
+    let path = cluster.layout("c-0").volume.join("ballast");
+    let full = std::io::copy(&mut std::io::repeat(1), &mut std::fs::File::create(&path).unwrap()).unwrap_err();
+    assert_eq!(full.kind(), std::io::ErrorKind::StorageFull);
+    path
 }

@@ -87,6 +87,9 @@ pub struct Health {
     /// Why one of its volumes is of no use at present.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_fault: Option<VolumeFault>,
+    /// While it is too full to start: its largest folders with their sizes, for people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume_usage: Option<String>,
     /// On a primary: the name of the application's database, if that database does not exist.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dropped_database: Option<String>,

@@ -108,8 +108,11 @@ fn find_volume_fault(input: &StatusInput<'_>) -> Option<Why> {
         let lasts = status.slowness.is_some_and(|slowness| slowness.part == SlowPart::Disk);
         match status.health.volume_fault? {
             // An instance that can't even store its seal has not failed to start, but it blocks the election.
-            VolumeFault::Full => (status.phase == Phase::Failed || input.plan.blocked.is_some())
-                .then(|| why(Reason::VolumeFull, format!("{}: {}", status.pod, said(&status.message)))),
+            VolumeFault::Full => (status.phase == Phase::Failed || input.plan.blocked.is_some()).then(|| {
+                let usage =
+                    status.health.volume_usage.as_ref().map(|usage| format!(". It has {usage}")).unwrap_or_default();
+                why(Reason::VolumeFull, format!("{}: {}{usage}", status.pod, said(&status.message)))
+            }),
             fault => lasts.then(|| why(Reason::VolumeUnwritable, format!("{}: {fault}", status.pod))),
         }
     })
