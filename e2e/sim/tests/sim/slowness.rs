@@ -130,7 +130,7 @@ pub(crate) async fn keep_proving_the_disk(instance: &Instance, volume: &Volume, 
         sleep(Duration::from_millis(world.random.between(1, 5) + volume.slow_ms.load(Ordering::SeqCst))).await;
         world.slowness.await_disk(ordinal).await;
         vitals.disk.note();
-        let room = volume.is_full().then_some(VolumeRoom { size: 10 << 30, free: 0 });
+        let room = volume.is_full().then_some(VolumeRoom { size: 10 << 30, free: 0, reserved: 0 });
         instance.agent.board.update(|status| status.volume = room);
         let before = std::mem::replace(&mut flushed, instance.server().map(|server| server.with(|data| data.flushed)));
         if before.is_some() && flushed > before {

@@ -24,7 +24,8 @@ const AMPLE: u64 = 2;
 pub fn observe_room(volume: &Path) -> Option<VolumeRoom> {
     let found = statvfs(volume).ok()?;
     let bytes = |blocks| widen(blocks).saturating_mul(found.fragment_size());
-    Some(VolumeRoom { size: bytes(found.blocks()), free: bytes(found.blocks_available()) })
+    let free = bytes(found.blocks_available());
+    Some(VolumeRoom { size: bytes(found.blocks()), free, reserved: bytes(found.blocks_free()).saturating_sub(free) })
 }
 
 /// Whether another data directory of this size fits beside it; also where the file system does not say.

@@ -27,7 +27,11 @@ impl InstanceStatus {
             receiver.silent_ms = 0;
         }
         for room in [&mut steady.volume, &mut steady.wal_volume].into_iter().flatten() {
-            *room = VolumeRoom { size: VOLUME_STEPS, free: room.free.saturating_mul(VOLUME_STEPS) / room.size.max(1) };
+            *room = VolumeRoom {
+                size: VOLUME_STEPS,
+                free: room.free.saturating_mul(VOLUME_STEPS) / room.size.max(1),
+                reserved: 0,
+            };
         }
         steady.health.lag = steady.health.lag.map(ReplicaLag::coarse);
         steady.health.stopped_ms = None;

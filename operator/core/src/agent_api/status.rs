@@ -157,6 +157,18 @@ pub struct VolumeRoom {
     pub size: u64,
     /// Bytes that PostgreSQL may still write.
     pub free: u64,
+    /// Unused bytes that only root may write.
+    #[serde(default)]
+    pub reserved: u64,
+}
+
+impl VolumeRoom {
+    /// As `df` shows it: without the reserved bytes, and rounded up.
+    #[must_use]
+    pub fn used_percent(self) -> Option<u64> {
+        let usable = self.size.checked_sub(self.reserved).filter(|usable| *usable > 0)?;
+        Some(usable.saturating_sub(self.free).saturating_mul(100).div_ceil(usable))
+    }
 }
 
 /// Clients that were refused for coming without TLS.

@@ -173,7 +173,7 @@ fn a_streaming_replica_does_not_wait_for_a_former_primary_that_cannot_bring_its_
         InstanceStatus { member: None, has_no_data: true, ..status.clone() },
         InstanceStatus { member: Some(MemberId("new".into())), ..status.clone() },
         InstanceStatus { phase: Phase::Failed, ..status.clone() },
-        InstanceStatus { volume: Some(VolumeRoom { size: 1 << 30, free: 8_192 }), ..status.clone() },
+        InstanceStatus { volume: Some(VolumeRoom { size: 1 << 30, free: 8_192, reserved: 0 }), ..status.clone() },
     ] {
         let mut case = Case::crashed();
         case.answer(Some(useless));

@@ -109,7 +109,7 @@ impl Instance {
     pub(super) fn new(identity: &Identity, revision: String) -> Self {
         let status = InstanceStatus {
             config: Some(revision),
-            volume: Some(VolumeRoom { size: 1 << 30, free: 900 << 20 }),
+            volume: Some(VolumeRoom { size: 1 << 30, free: 900 << 20, reserved: 0 }),
             stale_collations: Some(Vec::new()),
             content: Some(VolumeContent::Empty),
             ..Board::new(identity).status()

@@ -52,7 +52,7 @@ pub(super) fn build_progress(
 /// As published while the agent does not know.
 pub(super) fn build_usage(room: Option<VolumeRoom>, published: Option<&VolumeUsage>) -> Option<VolumeUsage> {
     let Some(room) = room else { return published.cloned() };
-    let used = room.size.saturating_sub(room.free).saturating_mul(100).checked_div(room.size)?;
+    let used = room.used_percent()?;
     let (size_bytes, used_percent) = (i64::try_from(room.size).ok()?, u32::try_from(used).ok()?);
     let step = if used_percent >= NEARLY_FULL { FINER_STEP } else { USAGE_STEP };
     // The size of a file system that shares a pool changes with its neighbours.
@@ -120,8 +120,14 @@ mod tests {
             (1_000, 70, (1_000, 93)),
             (2_000, 140, (2_000, 93)),
         ] {
-            published = build_usage(Some(VolumeRoom { size, free }), published.as_ref());
+            published = build_usage(Some(VolumeRoom { size, free, reserved: 0 }), published.as_ref());
             assert_eq!(published.as_ref().map(|shown| (shown.size_bytes, shown.used_percent)), Some(wanted));
         }
+    }
+
+    #[test]
+    fn the_blocks_that_ext4_reserves_do_not_count_as_used() {
+        let show = |free| build_usage(Some(VolumeRoom { size: 1_000, free, reserved: 50 }), None).unwrap().used_percent;
+        assert_eq!([950, 949, 475, 0].map(show), [0, 1, 50, 100]);
     }
 }

@@ -40,7 +40,7 @@ fn answering(edit: impl FnOnce(&mut InstanceStatus)) -> Case {
 }
 
 fn full() -> Case {
-    answering(|status| status.volume = Some(VolumeRoom { size: 1 << 30, free: 8_192 }))
+    answering(|status| status.volume = Some(VolumeRoom { size: 1 << 30, free: 8_192, reserved: 0 }))
 }
 
 /// Former primaries that answer with their data, but can't start.

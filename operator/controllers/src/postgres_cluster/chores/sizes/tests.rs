@@ -58,7 +58,7 @@ fn volumes_grow_by_a_quarter_once_one_is_used_to_four_fifths_and_stop_at_the_lim
     // A small XFS has only 84 % of its volume.
     let room = |size: u64, used: u64| Settled {
         capacity: size * GI,
-        room: VolumeRoom { size: size * GI / 100 * 84, free: (size * GI / 100 * 84) * (100 - used) / 100 },
+        room: VolumeRoom { size: size * GI / 100 * 84, free: (size * GI / 100 * 84) * (100 - used) / 100, reserved: 0 },
     };
     let grow = |asked: [u64; 2], room: Settled, limit: Option<u64>| {
         let claims = asked.map(|asked| claim("a", asked, asked));
@@ -86,7 +86,7 @@ fn four_changes_in_a_day_make_a_volume_ten_times_as_large() {
     for expected in [10, 20, 40, 80] {
         // The second round sees the same claim: the watch is behind.
         for _ in 0..2 {
-            let full = Settled { capacity: size * GI, room: VolumeRoom { size: size * GI, free: 0 } };
+            let full = Settled { capacity: size * GI, room: VolumeRoom { size: size * GI, free: 0, reserved: 0 } };
             recent = Some(grow([&claim("a", size, size)], [full], &storage, recent));
             assert_eq!(recent, Some(expected * GI));
         }
@@ -113,7 +113,7 @@ fn a_growth_is_over_once_both_the_claim_and_the_instance_show_it_in_either_order
     for halfway in [(20, 20, 9), (20, 10, 19)] {
         let mut memory = Asked::default();
         let seen = [(10, 10, 9), (20, 10, 9), halfway, (20, 20, 19)].map(|(asked, has, size)| {
-            memory.find_settled(&claim("a", asked, has), VolumeRoom { size: size * GI, free: 0 }).is_some()
+            memory.find_settled(&claim("a", asked, has), VolumeRoom { size: size * GI, free: 0, reserved: 0 }).is_some()
         });
         assert_eq!(seen, [true, false, false, true], "{halfway:?}");
     }
