@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use pgherd_crds::Reason;
 use pgherd_e2e::random::Random;
 
 /// A change of the spec.
@@ -144,6 +145,21 @@ impl Draw {
 
     pub(super) fn asks(&self, change: Change) -> bool {
         self.has(Step::Ask(change))
+    }
+
+    /// Whether the steps can leave this word in `status.attention` for good.
+    pub(super) fn explains(&self, word: &str) -> bool {
+        // Each of these can end a primary while no replica gets its last WAL.
+        let abrupt = [Fault::AllDeleted, Fault::PostgresKilled, Fault::ContainerKilled];
+        match Reason::parse(word) {
+            Some(Reason::CommitsLost) => {
+                self.instances > 1 && abrupt.iter().any(|fault| self.has(Step::Inject(*fault)))
+            }
+            // Upgraded data has no backup from before the target.
+            Some(Reason::RestoreRefused) => self.asks(Change::Restore) && self.asks(Change::Upgrade),
+            Some(Reason::BackupGone) => self.loss == Some(Loss::Emptied),
+            _ => false,
+        }
     }
 }
 

@@ -36,7 +36,13 @@ impl Trial {
         self.wait_replicas().await?;
         ends.extend(self.check_archive().await?);
         wait_rest(&self.cluster.client, &self.cluster.namespace).await?;
-        ends.extend(self.cluster.status().await?.attention.map(|reasons| format!("ATTENTION {reasons}")));
+        let attention = until("each alarm to have a cause among the steps", TIMEOUT, async || {
+            let attention = self.cluster.status().await?.attention;
+            let unexplained =
+                attention.iter().flat_map(|words| words.split(',')).find(|word| !self.draw.explains(word));
+            Ok(unexplained.map(str::to_owned).map_or(Polled::Done(attention), Polled::NotYet))
+        });
+        ends.extend(attention.await?.map(|words| format!("ATTENTION {words}")));
         Ok(format!(
             "{} rows acknowledged, {} dropped by a restore; {}",
             found.acknowledged,

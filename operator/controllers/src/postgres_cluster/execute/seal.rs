@@ -24,7 +24,7 @@ use super::{ExecuteError, Round};
 use crate::{
     kubernetes::agent_client::AgentCallError,
     postgres_cluster::{
-        decide::{Memory, RoleChange, decide_failover_step},
+        decide::{Memory, RoleChange, changes::hibernation::was_asleep, decide_failover_step},
         observe::ObservedPod,
     },
     telemetry::error_chain,
@@ -142,6 +142,10 @@ impl Round<'_> {
                 // The report must not blame those who were not waited for.
                 candidates.retain(|candidate| !waiting.contains(&candidate.pod));
                 return (reports, step);
+            }
+            // All instances have stopped at once, so the last primary may have commits that no replica has got.
+            if was_asleep(self.cluster) && waiting.iter().any(|pod| is_holder(pod)) {
+                continue;
             }
             let mut others = waiting.iter().filter(|pod| !is_holder(pod)).peekable();
             if others.peek().is_none() && (by_quorum || has_everything(seen, &reports, pod)) {

@@ -24,7 +24,9 @@ pub fn was_asleep(cluster: &ValidatedCluster) -> bool {
 pub fn plan_waking(input: &PlanInput<'_>, since_ms: &mut Option<u64>, plan: &mut Plan) -> bool {
     let (register, now_ms) = (input.view.register, input.now.monotonic_ms);
     let member = register.holder.as_ref().and_then(|holder| holder.member.as_ref());
-    let mut answers = input.view.pods.values().filter_map(|pod| pod.status?.member.as_ref());
+    // After a short hibernation the old pods may still answer, but they take no part in an election.
+    let staying = input.observed.pods.iter().filter(|pod| !pod.terminating).filter_map(|pod| pod.status());
+    let mut answers = staying.filter(|status| !status.is_ending).filter_map(|status| status.member.as_ref());
     if !was_asleep(input.cluster)
         || register.is_sealing()
         || member.is_none()
