@@ -61,6 +61,13 @@ pub enum SealError {
 /// [`StepError::LocalState`] when it is not on disk.
 pub async fn promise(agent: &Agent, term: Term) -> Result<Option<LocalState>, StepError> {
     let Some(mut local) = LocalState::read(&agent.layout.pgdata)? else { return Ok(None) };
+    let of_copy = local.member.of_copy(&agent.identity.pod, term);
+    if agent.lease.known().is_some_and(|register| register.quorum.voters.iter().any(|voter| voter.member == of_copy)) {
+        tracing::info!(member = %of_copy, "another volume has the same member id, so this copy takes a new one");
+        local.member = of_copy;
+        local.write(&agent.layout.pgdata)?;
+        agent.board.update(|status| status.member = Some(local.member.clone()));
+    }
     if local.sealed_term < term {
         if let Err(in_force) = agent.lease.promises.begin_seal(term) {
             lift_if_released(agent, in_force);

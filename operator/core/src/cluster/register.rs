@@ -6,6 +6,7 @@
 use std::{fmt, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
@@ -66,6 +67,14 @@ impl fmt::Display for Term {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct MemberId(pub String);
+
+impl MemberId {
+    /// The id that a copy of this member takes in `pod`, if a register is made from volumes of which several have this id.
+    #[must_use]
+    pub fn of_copy(&self, pod: &str, seal_term: Term) -> Self {
+        Self(hex::encode(&Sha256::digest(format!("{self}/{pod}/{seal_term}"))[..16]))
+    }
+}
 
 impl fmt::Display for MemberId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -2,6 +2,7 @@
 
 mod deeds;
 mod own_access;
+mod snapshot;
 
 use std::{ffi::OsStr, fs, path::Path, process::Command, sync::Arc};
 
@@ -30,7 +31,7 @@ enum Deed {
     Shell(&'static str),
     /// Superusers take every connection of the replica.
     AllConnections,
-    /// A shell command after which this entry of "What serving may wait for" in safeguards.md keeps the instance closed.
+    /// A shell command after which this entry of "What serving may wait for" in docs/developers/safeguards.md keeps the instance closed.
     Forbidden(&'static str, &'static str),
 }
 
@@ -90,7 +91,7 @@ fn run_shell(folder: &Path, command: &str) {
 async fn write_to_plain_server(cluster: &Cluster) -> Result<(), String> {
     let (root, port) = (cluster.root.path(), free_port());
     let settings = SETTINGS.map(|(name, value)| format!("{name} = {value}\n")).concat();
-    let own = format!("port = {port}\nunix_socket_directories = ''\nfsync = off\nshared_buffers = 16MB\n");
+    let own = format!("port = {port}\nunix_socket_directories = ''\nfsync = off\nmax_replication_slots = 100\n");
     run_shell(root, "cp -a c-0/volume/pgdata plain; chmod 700 plain; rm -f plain/postgresql.conf plain/pg_hba.conf");
     fs::write(root.join("plain/postgresql.conf"), settings + &own).unwrap();
     fs::write(root.join("plain/pg_hba.conf"), "host all all all scram-sha-256\n").unwrap();

@@ -202,11 +202,6 @@ fn plan_rebuild(
         plan.stalled = Some(Stall::new(Reason::RegisterLost, message));
         return;
     };
-    let mut voters: Vec<Voter> = members
-        .iter()
-        .filter_map(|status| Some(Voter { member: status.member.clone()?, pod: status.pod.clone() }))
-        .collect();
-    voters.sort();
     let term = members
         .iter()
         .map(|status| status.term.max(status.sealed_term))
@@ -228,11 +223,25 @@ fn plan_rebuild(
         released: true,
         is_doubted: true,
         system_id: Some(system.clone()),
-        quorum: VoterSet { voters, acks: 1 },
+        quorum: VoterSet { voters: list_voters(members, term.next()), acks: 1 },
         restore: ignored(cluster),
         used_restores: list_used(cluster, view),
         ..Register::default()
     };
     plan.note = Some("the register was lost and is made again from what the instances hold".to_owned());
     plan.action = Action::Change { register: Box::new(rebuilt), kind: ChangeKind::Rebuild };
+}
+
+/// Volumes that were made from one snapshot have the same id. All but the first get a new one, which their agents take from the register.
+fn list_voters(members: &[&InstanceStatus], seal_term: Term) -> Vec<Voter> {
+    let mut voters: Vec<Voter> = Vec::new();
+    for (pod, member) in members.iter().filter_map(|status| Some((&status.pod, status.member.as_ref()?))) {
+        let is_copy = voters.iter().any(|voter| voter.member == *member);
+        voters.push(Voter {
+            member: if is_copy { member.of_copy(pod, seal_term) } else { member.clone() },
+            pod: pod.clone(),
+        });
+    }
+    voters.sort();
+    voters
 }

@@ -413,6 +413,15 @@ fn a_lost_register_is_made_again_so_that_everybody_must_seal() {
 }
 
 #[test]
+fn two_volumes_from_one_snapshot_become_two_members() {
+    let copy = InstanceStatus { member: replica(0).member, ..replica(1) };
+    let seen = unborn(vec![pod(0, None, Some(replica(0))), pod(1, None, Some(copy))]);
+    let plan = plan(MINIMAL, &seen, &mut Memory::default());
+    let [first, second] = &changed(&plan).unwrap().1.quorum.voters[..] else { panic!("{plan:?}") };
+    assert_ne!(first.member, second.member);
+}
+
+#[test]
 fn a_lost_register_waits_for_every_instance() {
     let plan = plan(MINIMAL, &unborn(vec![pod(0, None, Some(replica(0))), pod(1, None, None)]), &mut Memory::default());
     assert_eq!(plan.action, Action::Nothing);
@@ -703,6 +712,11 @@ fn a_cluster_that_wakes_elects_nobody_before_the_last_primarys_data_is_there() {
     }
     let plan = round(200_001, &mut memory, &[0, 1, 2]);
     assert!(matches!(plan.action, Action::Failover(Step::Seal { .. })), "{plan:?}");
+    // After a short hibernation, the last primary's old pod may still answer. It can't be elected.
+    let ending = InstanceStatus { is_ending: true, ..replica(0) };
+    let register = Register { released: true, ..held_by_0(voters(&[1], 1)) };
+    let seen = observed(at(1), &register, "same", vec![pod(0, None, Some(ending)), pod(1, None, Some(replica(1)))]);
+    assert!(decide(&cluster, &seen, &mut Memory::default(), at(1)).changes.wakes);
     // A volume that is lost does not keep the others for ever.
     let mut memory = Memory::default();
     round(1, &mut memory, &[1, 2]);
