@@ -94,10 +94,11 @@ async fn run_until_stopped(context: Arc<Context>, stop: watch::Receiver<bool>) {
             roles::run(Arc::clone(&context), shutdown()),
             scripts::run(Arc::clone(&context), shutdown()),
             migration::run(Arc::clone(&context), shutdown()),
-        )
+        );
+        context.recorder.flush().await;
     };
     tokio::select! {
-        _ = controllers => {}
+        () = controllers => {}
         () = shutdown().then(|()| sleep(LAST_ROUNDS)) => tracing::warn!("stopping in the middle of a reconcile"),
     }
 }

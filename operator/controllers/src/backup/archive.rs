@@ -132,10 +132,7 @@ impl Round<'_> {
             _ => return Ok(()),
         };
         let note = new.conditions.iter().find(|condition| condition.type_ == READY).map_or("", |ready| &ready.message);
-        self.context
-            .recorder
-            .publish(&backup.object_ref(&()), EventType::Warning, reason.as_str(), "Backup", note)
-            .await;
+        self.context.recorder.publish(&backup.object_ref(&()), EventType::Warning, reason.as_str(), "Backup", note);
         Ok(())
     }
 

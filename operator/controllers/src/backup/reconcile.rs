@@ -24,7 +24,7 @@ use crate::{
 };
 
 pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> Result<Action, BackupError> {
-    let Some(backup) = backup.or_report(&context.recorder).await else { return Ok(Action::await_change()) };
+    let Some(backup) = backup.or_report(&context.recorder) else { return Ok(Action::await_change()) };
     let deleting = backup.metadata.deletion_timestamp.is_some();
     let (wanted, there) = (wants_deletion(&backup), has_finalizer(&*backup, FINALIZER));
     if deleting && !there && !is_unfinished(&backup) {

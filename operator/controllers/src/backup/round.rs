@@ -46,7 +46,7 @@ impl Round<'_> {
 
     /// Events that differ in nothing but their note are counted as one by their action.
     pub(super) async fn event_of(&self, action: &str, type_: EventType, reason: &str, note: &str) {
-        self.context.recorder.publish(&self.backup.object_ref(&()), type_, reason, action, note).await;
+        self.context.recorder.publish(&self.backup.object_ref(&()), type_, reason, action, note);
     }
 
     pub(super) async fn fail(&self, failure: &BackupFailure) -> Result<Action, BackupError> {

@@ -34,7 +34,7 @@ pub async fn reconcile(
     schedule: Arc<Watched<BackupSchedule>>,
     context: Arc<Context>,
 ) -> Result<Action, ScheduleControllerError> {
-    let Some(schedule) = schedule.or_report(&context.recorder).await else { return Ok(Action::await_change()) };
+    let Some(schedule) = schedule.or_report(&context.recorder) else { return Ok(Action::await_change()) };
     if schedule.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
@@ -88,12 +88,12 @@ async fn publish_status(
     if let Some(message) = &plan.left_out
         && old.conditions.iter().all(|condition| condition.message != *message)
     {
-        context.recorder.publish(&about, EventType::Warning, "RunLeftOut", "Schedule", message).await;
+        context.recorder.publish(&about, EventType::Warning, "RunLeftOut", "Schedule", message);
     }
     let news = maintenance.progress.iter().filter(|task| task.is_news).filter_map(|task| task.condition.as_ref());
     for condition in news {
         let kind = if condition.holds { EventType::Normal } else { EventType::Warning };
-        context.recorder.publish(&about, kind, &condition.reason, condition.type_, &condition.message).await;
+        context.recorder.publish(&about, kind, &condition.reason, condition.type_, &condition.message);
     }
     Ok(())
 }
@@ -133,10 +133,7 @@ async fn create_backup(
                 format!("; {missed} earlier runs were missed and are skipped")
             };
             let note = format!("made the Backup {name} for the run of {scheduled}{late}");
-            context
-                .recorder
-                .publish(&schedule.object_ref(&()), EventType::Normal, "BackupCreated", "Schedule", &note)
-                .await;
+            context.recorder.publish(&schedule.object_ref(&()), EventType::Normal, "BackupCreated", "Schedule", &note);
             Ok(())
         }
         // Made in an earlier round whose status patch was lost, or not seen yet.

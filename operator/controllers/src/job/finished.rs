@@ -41,7 +41,7 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
 }
 
 async fn reconcile(pod: Arc<Watched<Pod>>, context: Arc<Context>) -> kube::Result<Action> {
-    let Some(pod) = pod.or_report(&context.recorder).await else { return Ok(Action::await_change()) };
+    let Some(pod) = pod.or_report(&context.recorder) else { return Ok(Action::await_change()) };
     let Some(deadline) = decide_deadline(&pod, context.clock.now().wall) else { return Ok(Action::await_change()) };
     if !context.leadership.holds() {
         return Ok(Action::requeue(LOOK_AGAIN));

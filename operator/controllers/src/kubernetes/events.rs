@@ -14,6 +14,8 @@ use k8s_openapi::{
 use kube::api::{ObjectMeta, PostParams};
 pub use kube::runtime::events::EventType;
 use pgherd_core::stored_time::has_passed;
+use tokio::sync::mpsc;
+use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 
 use super::client::ApiClient;
 use crate::{clock::Clock, telemetry::error_chain};
@@ -24,14 +26,25 @@ const MAX_NOTE_BYTES: usize = 1024;
 const REMEMBERED: SignedDuration = SignedDuration::from_mins(10);
 /// So many Events with different words an object gets for one reason in that time.
 const MAX_OF_A_KIND: usize = 10;
+/// So many Events can wait for a slow API server. Further ones are only logged.
+const QUEUE: usize = 1_024;
 
-/// Writes Events, and remembers the latest. Clones share the memory.
+/// Queues Events for one task that writes them, and remembers the latest. Clones share the queue and the memory.
 #[derive(Clone)]
 pub struct Recorder {
-    client: ApiClient,
-    pod: String,
+    queue: mpsc::Sender<Queued>,
+    unwritten: TaskTracker,
     clock: Clock,
     told: Arc<Mutex<Vec<Told>>>,
+}
+
+/// An Event that waits to be written.
+struct Queued {
+    about: ObjectReference,
+    told: Told,
+    type_: EventType,
+    action: String,
+    _unwritten: TaskTrackerToken,
 }
 
 /// An Event that was published.
@@ -50,12 +63,23 @@ impl Recorder {
     /// Publishes in the name of this pod.
     #[must_use]
     pub fn new(client: ApiClient, pod: &str, clock: Clock) -> Self {
-        Self { client, pod: pod.to_owned(), clock, told: Arc::default() }
+        let (queue, mut queued) = mpsc::channel::<Queued>(QUEUE);
+        let recorder = Self { queue, unwritten: TaskTracker::new(), clock, told: Arc::default() };
+        let (pod, all) = (pod.to_owned(), Arc::clone(&recorder.told));
+        // The task ends with the last clone.
+        drop(tokio::spawn(async move {
+            while let Some(event) = queued.recv().await {
+                if let Err(error) = event.write(&client, &pod).await {
+                    give_up(&all, &event.told, &error_chain(&error));
+                }
+            }
+        }));
+        recorder
     }
 
     /// One Event about `about`. `reason` is one word in CamelCase; `action` says what the operator was doing. A failure to
     /// publish is logged and nothing more: no decision waits for an Event.
-    pub async fn publish(&self, about: &ObjectReference, type_: EventType, reason: &str, action: &str, note: &str) {
+    pub fn publish(&self, about: &ObjectReference, type_: EventType, reason: &str, action: &str, note: &str) {
         let mut note = note.to_owned();
         if note.len() > MAX_NOTE_BYTES {
             let end = (0..=MAX_NOTE_BYTES - 3).rev().find(|&at| note.is_char_boundary(at)).unwrap_or(0);
@@ -63,26 +87,47 @@ impl Recorder {
             note.push('…');
         }
         let now = self.clock.now().wall;
-        let name = format!("{}.{:x}", about.name.as_deref().unwrap_or("pgherd"), now.as_nanosecond());
+        // Two Events can come within one tick of the clock.
+        let name = format!(
+            "{}.{:x}{:x}",
+            about.name.as_deref().unwrap_or("pgherd"),
+            now.as_nanosecond(),
+            self.unwritten.len()
+        );
         let kind = (about.uid.clone(), reason.to_owned());
         let told = tell(&mut self.told.lock().unwrap_or_else(PoisonError::into_inner), kind, note.clone(), name, now);
         if told.count == 1 || told.note != note {
             log(about, type_, reason, &note);
         }
-        if let Err(error) = self.write(about, &told, type_, action).await {
-            tracing::warn!(reason, error = error_chain(&error), "failed to publish an event");
-            // It may not be there to be counted on.
-            self.told.lock().unwrap_or_else(PoisonError::into_inner).retain(|other| other.name != told.name);
+        let event =
+            Queued { about: about.clone(), told, type_, action: action.to_owned(), _unwritten: self.unwritten.token() };
+        if let Err(refused) = self.queue.try_send(event) {
+            give_up(&self.told, &refused.into_inner().told, "too many events wait for the API server");
         }
     }
 
-    async fn write(&self, about: &ObjectReference, told: &Told, type_: EventType, action: &str) -> kube::Result<()> {
+    /// Returns when no Event waits any more.
+    pub async fn flush(&self) {
+        self.unwritten.close();
+        self.unwritten.wait().await;
+    }
+}
+
+/// Forgets an Event that may not exist, so that no repetition is counted on it.
+fn give_up(all: &Mutex<Vec<Told>>, told: &Told, error: &str) {
+    tracing::warn!(reason = told.kind.1, error, "failed to publish an event");
+    all.lock().unwrap_or_else(PoisonError::into_inner).retain(|other| other.name != told.name);
+}
+
+impl Queued {
+    async fn write(&self, client: &ApiClient, pod: &str) -> kube::Result<()> {
+        let Self { about, told, type_, action, .. } = self;
         let namespace = about.namespace.as_deref().unwrap_or("default");
         let time = MicroTime(told.last);
         if told.count > 1 {
             let series = EventSeries { count: told.count, last_observed_time: time };
             let patch = serde_json::json!({"series": series});
-            return self.client.merge::<Event>(namespace, &told.name, patch).await.map(drop);
+            return client.merge::<Event>(namespace, &told.name, patch).await.map(drop);
         }
         let type_ = match type_ {
             EventType::Normal => "Normal",
@@ -99,12 +144,12 @@ impl Recorder {
             reason: Some(told.kind.1.clone()),
             note: Some(told.note.clone()),
             type_: Some(type_.to_owned()),
-            action: Some(action.to_owned()),
+            action: Some(action.clone()),
             reporting_controller: Some("pgherd".to_owned()),
-            reporting_instance: Some(self.pod.clone()),
+            reporting_instance: Some(pod.to_owned()),
             ..Event::default()
         };
-        self.client.create(&event, &PostParams::default()).await.map(drop)
+        client.create(&event, &PostParams::default()).await.map(drop)
     }
 }
 

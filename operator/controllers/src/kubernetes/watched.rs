@@ -67,7 +67,7 @@ impl<K> Watched<K> {
 
 impl<K: Resource<DynamicType = ()> + Clone> Watched<K> {
     /// The object, if it could be read. Else an Event and the log name the field; it is to be left alone until it changes.
-    pub async fn or_report(&self, recorder: &Recorder) -> Option<Arc<K>> {
+    pub fn or_report(&self, recorder: &Recorder) -> Option<Arc<K>> {
         let unread = match self {
             Self::Whole(object) => return Some(Arc::clone(object)),
             Self::Unreadable(object) => &object.unread,
@@ -76,7 +76,7 @@ impl<K: Resource<DynamicType = ()> + Clone> Watched<K> {
             "this version of pgherd can't read {} and leaves the object alone until it is corrected: {}",
             unread.path, unread.why
         );
-        recorder.publish(&self.object_ref(&()), EventType::Warning, "Unreadable", "Read", &note).await;
+        recorder.publish(&self.object_ref(&()), EventType::Warning, "Unreadable", "Read", &note);
         None
     }
 }

@@ -92,7 +92,7 @@ async fn remove_backup(round: &ScheduleRound<'_>, backup: &Backup) -> Result<(),
     let Some(fresh) = round.context.stores.backups.get(round.namespace, &name) else { return Ok(()) };
     if mark_backup(round, &fresh, &Report::Pruned).await? {
         let note = "its data is not in the store any more";
-        round.context.recorder.publish(&fresh.object_ref(&()), EventType::Warning, "Pruned", "Retention", note).await;
+        round.context.recorder.publish(&fresh.object_ref(&()), EventType::Warning, "Pruned", "Retention", note);
     }
     Ok(())
 }

@@ -24,7 +24,7 @@ pub(super) async fn warn_of_kept_volume(round: &ScheduleRound<'_>, job: &Job) {
                  spec.verify.storageClassName to a class that deletes its volumes"
             );
             let about = round.schedule.object_ref(&());
-            round.context.recorder.publish(&about, EventType::Warning, "ScratchVolumeKept", "Verify", &note).await;
+            round.context.recorder.publish(&about, EventType::Warning, "ScratchVolumeKept", "Verify", &note);
         }
         Ok(_) => {}
         // An operator for only some namespaces may not read classes.

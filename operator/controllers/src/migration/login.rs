@@ -74,10 +74,7 @@ pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> R
     {
         let note =
             format!("the role {MIGRATION_ROLE} is no longer needed, but can't be dropped yet: {}", problem.message);
-        context
-            .recorder
-            .publish(&cluster.object_ref(&()), EventType::Warning, "MigrationRoleLeft", "Migrate", &note)
-            .await;
+        context.recorder.publish(&cluster.object_ref(&()), EventType::Warning, "MigrationRoleLeft", "Migrate", &note);
     }
     again
 }

@@ -110,10 +110,7 @@ async fn reconcile(
     clients::lead(&context, cluster, &status).await?;
     if status.differences != known.differences && !status.differences.is_empty() {
         let note = format!("see status.migration.differences: {}", status.differences.join(". "));
-        context
-            .recorder
-            .publish(&cluster.object_ref(&()), EventType::Warning, "MigrationDiffers", "Migrate", &note)
-            .await;
+        context.recorder.publish(&cluster.object_ref(&()), EventType::Warning, "MigrationDiffers", "Migrate", &note);
     }
     if status.phase.is_begun() && !known.phase.is_begun() {
         // Databases and tables may be new, and lack what declared roles are to have there.

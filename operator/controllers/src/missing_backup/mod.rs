@@ -54,7 +54,7 @@ async fn back_up(context: &Context, cluster: &PostgresCluster, tries: &mut Tries
         Err(error) => (EventType::Warning, "BackupFailed", format!("could not be made: {}", error_chain(&error))),
     };
     let note = format!("the object store holds no good backup; the Backup {} {outcome}", backup.name_any());
-    context.recorder.publish(&cluster.object_ref(&()), type_, reason, "Backup", &note).await;
+    context.recorder.publish(&cluster.object_ref(&()), type_, reason, "Backup", &note);
     for failed in backups.iter().filter(|backup| is_failed_try(backup)) {
         if let Err(error) = delete_backup(context, &namespace, failed).await {
             tracing::warn!(error = error_chain(&error), "a failed Backup stays until the next try");

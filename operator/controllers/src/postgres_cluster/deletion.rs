@@ -128,7 +128,7 @@ pub(super) async fn keep_claims(
             let note = format!("the volume claims do not follow spec.deletionPolicy yet: {}", error_chain(&error));
             tracing::warn!("{note}");
             let about = cluster.object_ref(&());
-            context.recorder.publish(&about, EventType::Warning, "DeletionPolicyRefused", "Apply", &note).await;
+            context.recorder.publish(&about, EventType::Warning, "DeletionPolicyRefused", "Apply", &note);
         }
     }
     ClusterDeletionPolicy::Delete

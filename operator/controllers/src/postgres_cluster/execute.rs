@@ -136,8 +136,6 @@ pub(super) struct Round<'a> {
     unchanged: route::Unchanged,
     /// The pins that this round has written, by Service. The watch may not show them yet.
     selected: BTreeMap<String, Option<String>>,
-    /// Published at the end: nobody waits for them.
-    pub(super) events: Vec<(EventType, &'static str, String)>,
 }
 
 /// Carries out the plan.
@@ -161,11 +159,10 @@ pub async fn execute(
         ..Executed::default()
     };
     let (unchanged, selected) = (route::Unchanged::default(), BTreeMap::new());
-    let mut round = Round { context, cluster, observed, agents, done, unchanged, selected, events: Vec::new() };
+    let mut round = Round { context, cluster, observed, agents, done, unchanged, selected };
     round.keep_pause(plan, memory.label_pause.as_ref());
     let outcome = round.act(plan, memory).await;
     round.note_pause(&outcome, &mut memory.label_pause);
-    round.publish_events().await;
     outcome.map(|()| round.done)
 }
 
@@ -212,15 +209,9 @@ impl Round<'_> {
         tracing::warn!(cluster = self.cluster.name, why, "clients can't be led elsewhere; the failover goes on");
     }
 
-    /// Notes an Event about the cluster, to be published when the round has ended.
-    pub(super) fn tell(&mut self, type_: EventType, reason: &'static str, note: String) {
-        self.events.push((type_, reason, note));
-    }
-
-    async fn publish_events(&mut self) {
-        for (type_, reason, note) in std::mem::take(&mut self.events) {
-            self.context.recorder.publish(&self.cluster.reference, type_, reason, "Failover", &note).await;
-        }
+    /// Publishes an Event about the cluster.
+    pub(super) fn tell(&self, type_: EventType, reason: &'static str, note: impl AsRef<str>) {
+        self.context.recorder.publish(&self.cluster.reference, type_, reason, "Failover", note.as_ref());
     }
 
     /// A change that follows from the register's content alone.

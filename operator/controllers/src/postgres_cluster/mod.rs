@@ -170,7 +170,7 @@ async fn reconcile_measured(
     // The object may have changed while its round waited.
     let Some(watched) = shared.clusters.get(&own) else { return Ok(Action::await_change()) };
     let Some((cluster, unread)) = read_cluster(&watched) else {
-        watched.or_report(&context.recorder).await;
+        watched.or_report(&context.recorder);
         return Ok(Action::await_change());
     };
     let span = tracing::info_span!(

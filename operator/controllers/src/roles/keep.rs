@@ -129,7 +129,7 @@ pub async fn keep_roles(
                 .filter(|problem| !before.contains(problem) && !request.ends_migration && !is_held(problem))
             {
                 let (about, note) = (cluster.object_ref(&()), format!("{}: {}", problem.role, problem.message));
-                context.recorder.publish(&about, EventType::Warning, "RoleRefused", "KeepRoles", &note).await;
+                context.recorder.publish(&about, EventType::Warning, "RoleRefused", "KeepRoles", &note);
             }
             answered
         }
@@ -180,10 +180,10 @@ async fn publish_changes(context: &Context, cluster: &PostgresCluster, report: &
         );
         // With a new request, a changed Secret is the likely cause. The application's Secret is in no request.
         let type_ = if is_repeated { EventType::Warning } else { EventType::Normal };
-        context.recorder.publish(&about, type_, "PasswordReplaced", "KeepRoles", &note).await;
+        context.recorder.publish(&about, type_, "PasswordReplaced", "KeepRoles", &note);
     }
     for note in &report.revoked {
-        context.recorder.publish(&about, EventType::Warning, "RightsRevoked", "KeepRoles", note).await;
+        context.recorder.publish(&about, EventType::Warning, "RightsRevoked", "KeepRoles", note);
     }
 }
 

@@ -98,7 +98,7 @@ pub(super) async fn keep_owners(context: &Context, cluster: &PostgresCluster) {
              ones, delete PostgresCluster and Secrets and apply it again",
             kept.join(", ")
         );
-        context.recorder.publish(&cluster.object_ref(&()), EventType::Normal, "SecretsKept", "Bootstrap", &note).await;
+        context.recorder.publish(&cluster.object_ref(&()), EventType::Normal, "SecretsKept", "Bootstrap", &note);
     }
 }
 

@@ -37,7 +37,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(10);
 const SELDOM: Duration = Duration::from_secs(30);
 
 pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Context>) -> Result<Action, RolesError> {
-    let Some(role) = role.or_report(&context.recorder).await else { return Ok(Action::await_change()) };
+    let Some(role) = role.or_report(&context.recorder) else { return Ok(Action::await_change()) };
     if !context.leadership.holds() {
         return Ok(Action::requeue(SELDOM));
     }
@@ -181,7 +181,7 @@ async fn may_drop(
         "the PostgresRole {} was deleted, but the role \"{name}\" and its databases stay: it is the cluster's own application role",
         role.name_any()
     );
-    context.recorder.publish(&cluster.object_ref(&()), EventType::Warning, "RoleKept", "KeepRoles", &note).await;
+    context.recorder.publish(&cluster.object_ref(&()), EventType::Warning, "RoleKept", "KeepRoles", &note);
     Ok(false)
 }
 

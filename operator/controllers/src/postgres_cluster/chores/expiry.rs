@@ -48,7 +48,7 @@ pub(crate) async fn delete_if_expired(context: &Context, cluster: &PostgresClust
         Ok(false) => false,
         Ok(true) => {
             let note = "the copy was deleted with its volumes, because bootstrap.recovery.keepFor is over";
-            context.recorder.publish(&about, EventType::Normal, "Expired", "Delete", note).await;
+            context.recorder.publish(&about, EventType::Normal, "Expired", "Delete", note);
             true
         }
         // The cluster has changed or is gone, and the watch is about to show that.
@@ -56,7 +56,7 @@ pub(crate) async fn delete_if_expired(context: &Context, cluster: &PostgresClust
         Err(error) => {
             let note = format!("the copy has expired, but can't be deleted: {}", error_chain(&error));
             tracing::warn!("{note}");
-            context.recorder.publish(&about, EventType::Warning, "ExpiryFailed", "Delete", &note).await;
+            context.recorder.publish(&about, EventType::Warning, "ExpiryFailed", "Delete", &note);
             false
         }
     }

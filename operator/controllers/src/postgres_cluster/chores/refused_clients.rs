@@ -47,10 +47,7 @@ impl Chore for TellRefusedClients {
         let note = format!(
             "refused a client without TLS ({client}): set sslmode=require in the client, or allow such connections with spec.tls.mode: Optional"
         );
-        context
-            .recorder
-            .publish(&cluster.reference, EventType::Warning, "PlainConnectionRefused", "Connect", &note)
-            .await;
+        context.recorder.publish(&cluster.reference, EventType::Warning, "PlainConnectionRefused", "Connect", &note);
     }
 }
 

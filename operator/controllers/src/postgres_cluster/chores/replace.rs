@@ -86,10 +86,7 @@ impl Chore for ReplacePods {
             match context.client.delete::<Pod>(&cluster.namespace, &name, &params).await {
                 Ok(_) => {
                     self.replaced.extend((is_full || unwritable.is_some()).then_some(name));
-                    context
-                        .recorder
-                        .publish(&cluster.reference, EventType::Normal, "PodReplaced", "Apply", &note)
-                        .await;
+                    context.recorder.publish(&cluster.reference, EventType::Normal, "PodReplaced", "Apply", &note);
                 }
                 Err(error) => {
                     tracing::warn!(pod = name, error = error_chain(&error), "failed to replace a pod that can't run")

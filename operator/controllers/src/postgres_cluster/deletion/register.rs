@@ -50,7 +50,7 @@ pub(in crate::postgres_cluster) async fn take_over_register(
                 "the Lease has gone back to term {}, but {pod} was part of term {term}. An election among all instances follows",
                 register.term
             );
-            context.recorder.publish(&cluster.reference, EventType::Warning, "LeaseOutdated", "Failover", &note).await;
+            context.recorder.publish(&cluster.reference, EventType::Warning, "LeaseOutdated", "Failover", &note);
         }
         // The claims are observed only while the register names no holder.
         return Err(RegisterError::Conflict);

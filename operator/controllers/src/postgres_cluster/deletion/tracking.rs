@@ -32,10 +32,7 @@ pub(super) async fn untrack_claims(context: &Context, cluster: &PostgresCluster,
         if let Err(error) = outcome {
             let note =
                 format!("a GitOps tool could still prune the claim {}: {}", claim.name_any(), error_chain(&error));
-            context
-                .recorder
-                .publish(&cluster.object_ref(&()), EventType::Warning, "ClaimPrunable", "Apply", &note)
-                .await;
+            context.recorder.publish(&cluster.object_ref(&()), EventType::Warning, "ClaimPrunable", "Apply", &note);
         }
     }
 }

@@ -102,7 +102,7 @@ impl Round<'_> {
                 let note =
                     format!("{} waits, because pgherd may not remove that annotation: {}", request.key, status.message);
                 let about = &self.cluster.reference;
-                self.context.recorder.publish(about, EventType::Warning, "RequestNotRemoved", "Failover", &note).await;
+                self.context.recorder.publish(about, EventType::Warning, "RequestNotRemoved", "Failover", &note);
                 None
             }
             // The test failed.

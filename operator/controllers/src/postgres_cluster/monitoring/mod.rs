@@ -96,10 +96,13 @@ pub async fn keep_monitoring(
         Err(_) => tracing::warn!("failed to check the PodMonitor: the API server does not answer"),
     }
     for problem in problems.iter().filter(|problem| !memory.told.contains(problem)) {
-        context
-            .recorder
-            .publish(&cluster.reference, EventType::Warning, problem.reason.as_str(), "Monitor", &problem.message)
-            .await;
+        context.recorder.publish(
+            &cluster.reference,
+            EventType::Warning,
+            problem.reason.as_str(),
+            "Monitor",
+            &problem.message,
+        );
     }
     memory.told.clone_from(&problems);
     let found = Monitored { queries, problems };

@@ -79,7 +79,7 @@ impl StatusWriter {
         let version = parse_version(&stored.await.map_err(StatusError::Patch)?);
         let about = cluster.object_ref(&());
         for event in decide_events(&published, &status) {
-            context.recorder.publish(&about, event.type_, event.reason, event.action, &event.note).await;
+            context.recorder.publish(&about, event.type_, event.reason, event.action, &event.note);
         }
         log_pause(&published, &status);
         self.written = Some(Written { status, version, at_ms: now.monotonic_ms });

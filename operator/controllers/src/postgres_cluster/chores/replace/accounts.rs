@@ -122,7 +122,7 @@ async fn delete_pod(guard: Guard<'_>, ObservedPod { name, uid, .. }: &ObservedPo
     match context.client.delete::<Pod>(&cluster.namespace, name, &params).await {
         Ok(_) => {
             let note = format!("{name} is created again, because its ServiceAccount was replaced");
-            context.recorder.publish(&cluster.reference, EventType::Normal, "PodReplaced", "Apply", &note).await;
+            context.recorder.publish(&cluster.reference, EventType::Normal, "PodReplaced", "Apply", &note);
         }
         Err(error) => {
             tracing::warn!(pod = name, error = error_chain(&error), "failed to replace a pod with a refused token")
