@@ -43,19 +43,47 @@ fn clients_follow_every_kind_of_change_whatever_keeps_the_labels() {
     }
 }
 
-#[test]
-fn a_new_spec_that_waits_for_a_webhook_does_not_hold_up_a_failover() {
+/// Every kind that the operator writes for a cluster, except the Lease. Clients need either the pods or the Services to find the new primary.
+const KINDS: &[&str] = &[
+    "pods",
+    "services",
+    "postgresclusters",
+    "events",
+    "configmaps",
+    "secrets",
+    "statefulsets",
+    "persistentvolumeclaims",
+    "poddisruptionbudgets",
+    "networkpolicies",
+    "serviceaccounts",
+    "roles",
+    "rolebindings",
+];
+
+/// The primary freezes while a new spec and a request wait for a webhook.
+fn fail_over_while_writes_hang(kinds: &'static [&'static str]) {
     let plan = |fault, at, lasts| Planned { fault, at: Duration::from_secs(at), lasts: Duration::from_secs(lasts) };
     let faults = vec![
-        plan(Fault::ConfigMapsHang, 0, 90),
+        plan(Fault::WritesHang(kinds), 0, 90),
         plan(Fault::Change(Change::Parameter), 1, 1),
         plan(Fault::Freeze(Whom::Primary), 15, 70),
+        plan(Fault::Switchover(None), 17, 1),
     ];
     let report = run(Scenario { mode: Mode::Off, ..Scenario::new(1, Mutant::None, faults) });
-    println!("{report}");
+    println!("{kinds:?}: {report}");
     if !report.violations.is_empty() {
         assert_none(std::slice::from_ref(&report));
     }
     // This is the simulation's clock.
-    assert!(report.longest_gap < Duration::from_secs(30), "{report}");
+    assert!(report.longest_gap < Duration::from_secs(30), "{kinds:?}: {report}");
+}
+
+#[test]
+fn no_kind_of_write_that_hangs_holds_up_a_failover() {
+    KINDS.chunks(1).for_each(fail_over_while_writes_hang);
+}
+
+#[test]
+fn a_failover_needs_no_write_but_those_of_the_lease_and_of_the_labels() {
+    fail_over_while_writes_hang(&KINDS[1..]);
 }

@@ -56,8 +56,8 @@ pub(crate) struct Trouble {
     pub(crate) stale_lists: u64,
     /// What keeps pods from being patched.
     pub(crate) admission: Option<Admission>,
-    /// A webhook for ConfigMaps does not answer.
-    pub(crate) config_maps_hang: bool,
+    /// A webhook for these kinds does not answer.
+    pub(crate) hanging_kinds: &'static [&'static str],
 }
 
 /// Why an object can't be changed.
@@ -227,8 +227,8 @@ async fn exchange(
         return Ok(start_watch(world, caller, path));
     }
     let admission = match path.plural.as_str() {
+        kind if is_write && trouble.hanging_kinds.contains(&kind) => Some(Admission::Hangs),
         "pods" if parts.method == Method::PATCH => trouble.admission,
-        "configmaps" if is_write && trouble.config_maps_hang => Some(Admission::Hangs),
         _ => None,
     };
     match admission {

@@ -82,8 +82,8 @@ pub(crate) enum Fault {
     StaleWatches,
     /// Pods can't be patched.
     PodsUnchangeable(Admission),
-    /// Each write of a ConfigMap waits for a webhook, and then fails.
-    ConfigMapsHang,
+    /// Each write of these kinds waits for a webhook, and then fails.
+    WritesHang(&'static [&'static str]),
     OperatorDies {
         n: u64,
         before: bool,
@@ -158,6 +158,7 @@ impl Fault {
         let of_api =
             matches!(self, ApiDown | ApiSlow(_) | ApiLate | ApiErrors | Conflicts | StaleWatches | DamagedRegister);
         of_api
+            || matches!(self, WritesHang(kinds) if kinds.contains(&"postgresclusters"))
             || matches!(self, FreezeWithOperator | SlowLinks(_) | Cut { operators: true, .. } | Cut { api: true, .. })
     }
 }
@@ -335,7 +336,7 @@ impl Targets {
                 (trouble.fail_before, trouble.fail_after) = (20, 20);
             }
             Fault::PodsUnchangeable(why) => world.api.trouble.lock().unwrap().admission = Some(*why),
-            Fault::ConfigMapsHang => world.api.trouble.lock().unwrap().config_maps_hang = true,
+            Fault::WritesHang(kinds) => world.api.trouble.lock().unwrap().hanging_kinds = kinds,
             Fault::Conflicts => world.api.trouble.lock().unwrap().conflicts = 60,
             Fault::StaleWatches => {
                 let mut trouble = world.api.trouble.lock().unwrap();
@@ -442,7 +443,7 @@ impl Targets {
             | Fault::ApiErrors
             | Fault::Conflicts
             | Fault::PodsUnchangeable(_)
-            | Fault::ConfigMapsHang
+            | Fault::WritesHang(_)
             | Fault::StaleWatches => {
                 *world.api.trouble.lock().unwrap() = crate::api::Trouble::default();
                 world.api.changed.raise();

@@ -36,7 +36,8 @@ use pgherd_protocol::lease::{RegisterError, StoredRegister};
 use tokio::time::timeout;
 
 use super::{
-    decide::{Action, Blocked, ChangeKind, Memory, POLL_MS, Plan, RoleChange},
+    decide::{Action, Blocked, ChangeKind, Memory, POLL_MS, Plan, RoleChange, changes::PlannedAction},
+    give_way::{Work, give_way_to_failover},
     observe::Observed,
     validate::ValidatedCluster,
 };
@@ -178,7 +179,8 @@ impl Round<'_> {
         if let Some(view) = self.observed.view() {
             self.record_failover(view.register, view.admitting_primary().is_some(), memory);
         }
-        self.answer(&plan.changes.answers).await;
+        give_way_to_failover(self.context, &self.cluster.reference, Work::Aside, self.answer(&plan.changes.answers))
+            .await;
         match &plan.action {
             Action::Nothing => Ok(()),
             Action::CreateRegister => self.create_register().await,
@@ -193,7 +195,13 @@ impl Round<'_> {
                 let lease = self.observed.register.as_ref().map(|stored| stored.view.clone());
                 self.fail_over(step.clone(), lease, memory).await
             }
-            Action::Planned(action) => self.carry_out(action, memory).await,
+            // This is a failover itself.
+            Action::Planned(action @ PlannedAction::HandOver(_)) => self.carry_out(action, memory).await,
+            Action::Planned(action) => {
+                let (context, cluster) = (self.context, &self.cluster.reference);
+                let step = Box::pin(self.carry_out(action, memory));
+                give_way_to_failover(context, cluster, Work::Objects, step).await.unwrap_or(Ok(()))
+            }
         }
     }
 

@@ -8,6 +8,7 @@ pub mod deletion;
 pub mod effective;
 pub mod events;
 pub mod execute;
+mod give_way;
 pub mod guard;
 pub mod idle;
 pub mod memory;

@@ -3,12 +3,11 @@
 //!
 //! Waiting is no error: a round ends, and the next one begins a second later and decides anew. A settled cluster is [idle](super::idle) instead.
 
-mod give_way;
 mod round;
 
 use std::{sync::Arc, time::Duration};
 
-use kube::{ResourceExt, runtime::controller::Action};
+use kube::{Resource, ResourceExt, runtime::controller::Action};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
 use pgherd_protocol::lease::StoredRegister;
 
@@ -18,6 +17,7 @@ use super::{
     deletion::keep_claims,
     effective::{Limits, SpecFacts, SpecInForce, decide_spec, put_back},
     execute::ExecuteError,
+    give_way::{Work, give_way_to_failover},
     idle::Idle,
     memory::{ClusterMemory, Memories},
     observe::ObserveError,
@@ -104,16 +104,20 @@ async fn run_round(
     let watched = memory.idle.wake(context, cluster, &mut memory.decide, &mut memory.availability);
     let now = context.clock.now();
     let cluster = &*memory.status.catch_up(cluster, now);
-    let deletion = keep_claims(context, cluster, &mut memory.deletion, now).await;
+    let claims = Box::pin(keep_claims(context, cluster, &mut memory.deletion, now));
+    let deletion = give_way_to_failover(context, &cluster.object_ref(&()), Work::Aside, claims).await;
+    // If that was cancelled, the published policy still holds.
+    let deletion =
+        deletion.or_else(|| Some(cluster.status.as_ref()?.effective.as_ref()?.deletion_policy)).unwrap_or_default();
     let Outcome { mut status, executed, again_after, idle } =
         follow_spec(context, cluster, &unread, watched, memory, now).await?;
     tell_deletion(&mut status, deletion);
     let (namespace, words) = (cluster.namespace().unwrap_or_default(), list_needs(&status, now.wall));
     let needs = ClusterNeeds { namespace, cluster: cluster.name_any(), words };
     context.metrics.clusters.set_needs(&cluster.uid().unwrap_or_default(), needs);
-    memory.status.apply(context, cluster, status).await.map_err(ReconcileError::Status)?;
+    let is_published = memory.status.apply(context, cluster, status).await.map_err(ReconcileError::Status)?;
     executed.map_err(ReconcileError::Execute)?;
-    Ok((again_after, idle))
+    Ok((again_after, idle.filter(|_| is_published)))
 }
 
 async fn follow_spec(

@@ -15,6 +15,7 @@ pub use self::certificates::CertificatesReport;
 use super::{
     build::secrets::{AppRole, build_app_secret},
     deletion::is_of_cluster,
+    give_way::{Work, give_way_to_failover},
     problem::ApplyProblem,
     tls::{SecretData, TlsError},
     validate::ValidatedCluster,
@@ -116,7 +117,14 @@ pub async fn apply_secrets(
     if let Some(known) = memory.known.as_ref().filter(|_| is_recent || cluster.suspended) {
         return Ok(known.clone());
     }
-    let ensured = ensure_secrets(context, cluster, now.wall).await;
+    let ensure = Box::pin(ensure_secrets(context, cluster, now.wall));
+    let ensured = match &memory.known {
+        Some(known) => match give_way_to_failover(context, &cluster.reference, Work::Aside, ensure).await {
+            Some(ensured) => ensured,
+            None => return Ok(known.clone()),
+        },
+        None => ensure.await,
+    };
     memory.is_quiet = ensured.is_ok() && !has_unmounted(cluster);
     let secured = match (ensured, memory.known.take()) {
         (Ok((secured, report)), _) => {

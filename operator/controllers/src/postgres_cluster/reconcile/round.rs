@@ -8,7 +8,7 @@ use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, names::keys};
 use pgherd_protocol::lease::StoredRegister;
 use tokio::time::timeout;
 
-use super::{ROUND, ReconcileError, give_way::give_way_to_failover};
+use super::{ROUND, ReconcileError};
 use crate::{
     clock::Now,
     context::Context,
@@ -26,6 +26,7 @@ use crate::{
         deletion::{await_discarded_cluster, take_over_register},
         effective::{Limits, fit_to_cluster},
         execute::{ExecuteError, Executed, execute},
+        give_way::{Work, give_way_to_failover},
         guard::Guard,
         idle::Idle,
         memory::ClusterMemory,
@@ -110,7 +111,8 @@ impl Round<'_> {
             Ok(Some(executed)) => executed.pins.clone(),
             _ => Pins::observe(&context.stores, &cluster.namespace, &cluster.name),
         };
-        let applied = give_way_to_failover(context, cluster, self.apply_with_chores(&plan, &observed, memory)).await;
+        let apply = self.apply_with_chores(&plan, &observed, memory);
+        let applied = give_way_to_failover(context, &cluster.reference, Work::Objects, apply).await;
         let mut applied = applied.transpose()?.unwrap_or_else(Applied::cancelled);
         applied.note_routing(&executed);
         if let Ok(Some(executed)) = &executed {

@@ -1,16 +1,27 @@
 //! Writes the status, and remembers it: each status builds on the one before, and the watch may not have shown that yet.
+//!
+//! A failover does not wait for a write. The write goes on then, and no other one begins before it has ended, so that it can't
+//! replace a newer status.
 
 use std::borrow::Cow;
 
+use futures::FutureExt;
 use kube::{Resource, api::ObjectMeta};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, names, v1alpha1::postgres_cluster::OperatorStatus};
+use tokio::task::JoinError;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::Instrument;
 
 use super::draft::{Draft, stamp};
 use crate::{
     clock::Now,
     context::Context,
     kubernetes::client::StatusGuard,
-    postgres_cluster::events::{decide_events, log_pause},
+    postgres_cluster::{
+        events::{decide_events, log_pause},
+        give_way::{Work, give_way_to_failover},
+    },
+    telemetry::error_chain,
 };
 
 /// After so many milliseconds the watch is believed whatever its version: versions go back when etcd is restored.
@@ -22,12 +33,16 @@ pub enum StatusError {
     /// The patch failed.
     #[error("failed to patch the status")]
     Patch(#[source] kube::Error),
+    /// Its task has panicked.
+    #[error("the task that writes the status has failed")]
+    Task(#[from] JoinError),
 }
 
 /// The writer of one cluster's status.
 #[derive(Debug, Default)]
 pub struct StatusWriter {
     written: Option<Written>,
+    running: Option<AbortOnDropHandle<Result<Written, StatusError>>>,
 }
 
 #[derive(Debug)]
@@ -40,6 +55,11 @@ struct Written {
 impl StatusWriter {
     /// The cluster with the status that was written last, if the watch is behind that. A round begins with this.
     pub fn catch_up<'a>(&mut self, watched: &'a PostgresCluster, now: Now) -> Cow<'a, PostgresCluster> {
+        if let Some(outcome) = self.running.as_mut().and_then(FutureExt::now_or_never)
+            && let Err(error) = self.finish(outcome)
+        {
+            tracing::warn!(error = error_chain(&error), "failed to write the status during a failover");
+        }
         self.written.take_if(|written| {
             parse_version(&watched.metadata) >= written.version
                 || now.monotonic_ms.saturating_sub(written.at_ms) >= REMEMBERED_MS
@@ -50,7 +70,7 @@ impl StatusWriter {
         }
     }
 
-    /// Writes the status unless it is unchanged. Transitions are published as Events.
+    /// Writes the status unless it is unchanged. Transitions are published as Events. False if a later round must write it.
     ///
     /// # Errors
     /// If the patch failed.
@@ -59,7 +79,11 @@ impl StatusWriter {
         context: &Context,
         cluster: &PostgresCluster,
         mut status: PostgresClusterStatus,
-    ) -> Result<(), StatusError> {
+    ) -> Result<bool, StatusError> {
+        if self.running.is_some() {
+            // This status was not built on the one that is being written.
+            return self.wait(context, cluster).await.map(|_| false);
+        }
         let (now, settings) = (context.clock.now(), &context.settings);
         let written = self.written.as_ref().map(|written| &written.status);
         let published = written.or(cluster.status.as_ref()).cloned().unwrap_or_default();
@@ -71,18 +95,33 @@ impl StatusWriter {
             lease: Some(format!("{}/{}", settings.pod_namespace, settings.leader_lease)),
         });
         if status == published {
-            return Ok(());
+            return Ok(true);
         }
-        // A new spec must not keep a failover from being published. `catch_up` makes sure that the status is the newest.
-        let stored =
-            context.client.write_status(cluster, &status, names::CLUSTER_FIELD_MANAGER, StatusGuard::SameObject);
-        let version = parse_version(&stored.await.map_err(StatusError::Patch)?);
-        let about = cluster.object_ref(&());
-        for event in decide_events(&published, &status) {
-            context.recorder.publish(&about, event.type_, event.reason, event.action, &event.note);
-        }
-        log_pause(&published, &status);
-        self.written = Some(Written { status, version, at_ms: now.monotonic_ms });
+        let (client, recorder, object) = (context.client.clone(), context.recorder.clone(), cluster.clone());
+        let write = async move {
+            // A new spec must not keep a failover from being published. `catch_up` makes sure that the status is the newest.
+            let stored = client.write_status(&object, &status, names::CLUSTER_FIELD_MANAGER, StatusGuard::SameObject);
+            let version = parse_version(&stored.await.map_err(StatusError::Patch)?);
+            for event in decide_events(&published, &status) {
+                recorder.publish(&object.object_ref(&()), event.type_, event.reason, event.action, &event.note);
+            }
+            log_pause(&published, &status);
+            Ok(Written { status, version, at_ms: now.monotonic_ms })
+        };
+        self.running = Some(AbortOnDropHandle::new(tokio::spawn(write.in_current_span())));
+        self.wait(context, cluster).await
+    }
+
+    /// False if the write goes on.
+    async fn wait(&mut self, context: &Context, cluster: &PostgresCluster) -> Result<bool, StatusError> {
+        let Some(running) = &mut self.running else { return Ok(true) };
+        let ended = give_way_to_failover(context, &cluster.object_ref(&()), Work::Background, running).await;
+        ended.map_or(Ok(false), |outcome| self.finish(outcome).map(|()| true))
+    }
+
+    fn finish(&mut self, outcome: Result<Result<Written, StatusError>, JoinError>) -> Result<(), StatusError> {
+        self.running = None;
+        self.written = Some(outcome??);
         Ok(())
     }
 }
@@ -108,7 +147,7 @@ mod tests {
             let mut watched = cluster(MINIMAL);
             (watched.metadata.resource_version, watched.status) = (Some(version.to_owned()), Some(of_term(1)));
             assert_eq!(
-                StatusWriter { written }.catch_up(&watched, at(now_ms)).status,
+                StatusWriter { written, running: None }.catch_up(&watched, at(now_ms)).status,
                 Some(of_term(term)),
                 "{version}"
             );

@@ -1,36 +1,60 @@
-//! Lets the work that follows a round's decision give way to a failover.
+//! Lets each part of a round that a failover does not need give way to it.
 //!
 //! A request can wait many seconds for a webhook, and the next round can't begin meanwhile. After such a gap, the operator counts the
 //! primary's silence from zero (`MAX_GAP_MS`). If every round waited that long, a lost primary would never be replaced.
 
 use std::time::Duration;
 
+use k8s_openapi::api::core::v1::ObjectReference;
 use pgherd_core::cluster::{register::Register, slowdown::Slowdown};
 use tokio::time::sleep;
 
-use crate::{context::Context, postgres_cluster::validate::ValidatedCluster};
+use crate::context::Context;
 
-/// The work gets this much time in any case, because a failover may need it too.
-const LEAST: Duration = Duration::from_secs(2);
 /// A primary renews its Lease every two seconds.
 const LATE_AFTER: Duration = Duration::from_secs(3);
 /// A cluster that has had no primary for so long is not helped by quicker rounds. It may need the slow work instead.
 const HOPELESS_AFTER: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
 
+/// What waits for the API server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Work {
+    /// A failover may need it too, such as a Service or a new pod.
+    Objects,
+    /// No failover needs it.
+    Aside,
+    /// It goes on without the round, so nothing is lost if the round stops waiting.
+    Background,
+}
+
+impl Work {
+    /// The work gets this much time in any case. These times must add up to less than `MAX_GAP_MS` in one round.
+    fn least(self) -> Duration {
+        Duration::from_millis(if self == Self::Objects { 2_000 } else { 400 })
+    }
+}
+
 /// None if the work was cancelled. The next round repeats it.
 pub(super) async fn give_way_to_failover<T>(
     context: &Context,
-    cluster: &ValidatedCluster,
+    cluster: &ObjectReference,
+    kind: Work,
     work: impl Future<Output = T>,
 ) -> Option<T> {
     let failover = async {
-        sleep(context.api_timeout(LEAST)).await;
-        let shown = context.stores.changes.subscribe(cluster.namespace.clone(), cluster.name.clone());
+        sleep(context.api_timeout(kind.least())).await;
+        let [namespace, name] = [&cluster.namespace, &cluster.name].map(|part| part.clone().unwrap_or_default());
+        let shown = context.stores.changes.subscribe(namespace, name);
         let is_due = || {
             shown.borrow().renewal.as_ref().is_some_and(|renewal| {
                 let age = Duration::from_millis(context.clock.now().monotonic_ms.saturating_sub(renewal.at_ms));
-                may_need_failover(&renewal.stored.view.register, age, context.leadership.slowdown())
+                // Background work is never starved, so it gives way for as long as the primary is missing.
+                let age = if kind == Work::Background { age.min(context.api_timeout(HOPELESS_AFTER / 2)) } else { age };
+                let register = &renewal.stored.view.register;
+                // A stalled primary goes on renewing its Lease, and may need other objects, such as a larger volume.
+                let is_stalled = kind != Work::Objects && register.stall.is_some();
+                is_stalled || may_need_failover(register, age, context.leadership.slowdown())
             })
         };
         while !is_due() {
