@@ -1,5 +1,5 @@
 //! The controllers' only way to ask or change the API server, with one method for each verb. Every request has a timeout, and every
-//! write is counted. No request is repeated here: the next round does that, and so a failover never waits for a retry.
+//! write is counted. A request that fails is left to the next round, unless the server asks for a pause before a write.
 //!
 //! The methods only choose the URL. The rest is compiled once for all kinds, and an answer is decoded only if the caller reads it.
 
@@ -9,17 +9,18 @@ mod tests;
 
 use std::{marker::PhantomData, time::Duration};
 
-use http::Method;
+use http::{HeaderMap, Method, StatusCode, header::RETRY_AFTER};
 use k8s_openapi::NamespaceResourceScope;
 use kube::{
     Api, Client, Resource, ResourceExt,
     api::{DeleteParams, GetParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams},
-    core::{Request, request},
+    client::Body,
+    core::{Request, Status, request},
 };
 use prometheus_client::metrics::counter::Counter;
 use serde::{Deserialize, Serialize, de::Error as _};
 use serde_json::{Value, value::RawValue};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 pub use self::status::StatusGuard;
 use super::{decode::Decode, scope::Scope};
@@ -27,6 +28,10 @@ use crate::leader::Leadership;
 
 /// The API server waits ten seconds for a webhook by default, and may then accept the request all the same.
 const TIMEOUT: Duration = Duration::from_secs(15);
+/// A write can meet several such webhooks. The API server itself gives up after 34 seconds.
+pub(super) const PATIENT_TIMEOUT: Duration = Duration::from_secs(35);
+/// A failover needs the writes below this path, so they are never patient.
+const LEASES: &str = "/apis/coordination.k8s.io/";
 
 /// What can be asked for. For a kind without namespaces, the namespace is the empty string.
 pub trait Kind: Resource<DynamicType = ()> {}
@@ -133,12 +138,42 @@ impl ApiClient {
 
     async fn send(&self, request: BuiltRequest, is_dry_run: bool) -> kube::Result<String> {
         let request = request.map_err(kube::Error::BuildRequest)?;
-        if request.method() != Method::GET && !is_dry_run {
-            self.writes.inc();
-        }
-        let answer = timeout(self.leadership.slowdown().stretch(TIMEOUT), self.client.request_text(request)).await;
+        let is_write = request.method() != Method::GET;
+        let is_patient = is_write && !request.uri().path().starts_with(LEASES);
+        let exchange = async {
+            loop {
+                self.writes.inc_by(u64::from(is_write && !is_dry_run));
+                let answer = self.client.send(request.clone().map(Body::from)).await?;
+                let (code, pause) = (answer.status(), find_pause(answer.headers()).filter(|_| is_patient));
+                let outcome = read_answer(answer).await;
+                let (Err(_), Some(pause)) = (&outcome, pause) else { return outcome };
+                sleep(pause).await;
+                // After any other error, the write may have taken effect.
+                if code != StatusCode::TOO_MANY_REQUESTS {
+                    return outcome;
+                }
+            }
+        };
+        let limit = self.leadership.slowdown().stretch(TIMEOUT);
+        let answer = timeout(if is_patient { limit.max(PATIENT_TIMEOUT) } else { limit }, exchange).await;
         answer.unwrap_or_else(|_| Err(kube::Error::Service(Box::new(TimedOut))))
     }
+}
+
+fn find_pause(headers: &HeaderMap) -> Option<Duration> {
+    let seconds: u64 = headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+    Some(Duration::from_secs(seconds.max(1)))
+}
+
+/// kube's own functions drop the headers of a refusal.
+async fn read_answer(answer: http::Response<Body>) -> kube::Result<String> {
+    let code = answer.status();
+    let text = String::from_utf8(answer.into_body().collect_bytes().await?.into()).map_err(kube::Error::FromUtf8)?;
+    if code.is_success() {
+        return Ok(text);
+    }
+    let of_plain_text = |_| Status::failure(text.trim(), "").with_code(code.as_u16());
+    Err(kube::Error::Api(serde_json::from_str(&text).unwrap_or_else(of_plain_text).boxed()))
 }
 
 type BuiltRequest = Result<http::Request<Vec<u8>>, request::Error>;

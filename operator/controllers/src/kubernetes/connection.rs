@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use kube::{Client, Config, runtime::watcher};
 
+use super::client::PATIENT_TIMEOUT;
+
 /// The API server ends a watch after this many seconds, and it is begun anew from where it was; five seconds later it counts
 /// as dead.
 const WATCH_SECONDS: u32 = 20;
 /// Objects in one page of a list. All kinds are listed at once, and a page is in memory several times over.
 const PAGE: u32 = 100;
-/// An answer on which nothing arrives for this long has failed. Longer than a watch.
-const READ: Duration = Duration::from_secs(30);
+/// An answer on which nothing arrives for this long has failed. Longer than a watch, and than a write may take.
+const READ: Duration = PATIENT_TIMEOUT.saturating_add(Duration::from_secs(5));
 /// Connecting, and sending a request.
 const SEND: Duration = Duration::from_secs(10);
 
