@@ -15,6 +15,7 @@ use std::{
 use futures::{FutureExt, future::join_all};
 use pgherd_agent::network::plain::bind_any;
 use pgherd_controllers::{
+    crd_check::warn_of_old_crds,
     kubernetes::connection::connect,
     leader::{Elector, Leadership},
     settings::{OperatorArgs, Settings},
@@ -27,6 +28,7 @@ use tokio::{
     signal::unix::{SignalKind, signal},
     sync::watch,
 };
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::server::{self, Readiness};
 
@@ -102,6 +104,9 @@ async fn run_async(settings: Settings) -> Result<End, Box<dyn Error>> {
     }
     metrics.leader.set(1);
     tracing::info!("leading");
+    let first = contexts.first().cloned();
+    let _crd_check =
+        first.map(|context| AbortOnDropHandle::new(tokio::spawn(async move { warn_of_old_crds(&context).await })));
     let controllers = join_all(contexts.iter().map(|context| run_controllers(Arc::clone(context), stop.clone())));
     let outcome = tokio::select! {
         () = elector.hold() => Ok(End::LeadLost),

@@ -25,6 +25,7 @@ pub mod backup_schedule;
 pub mod clock;
 pub mod context;
 mod control_loop;
+pub mod crd_check;
 pub mod declared_roles;
 mod finalizer;
 mod grace;

@@ -75,6 +75,13 @@ impl ApiClient {
         found.map(|text| decode_metadata(&text)).transpose()
     }
 
+    /// The OpenAPI document of a kind's group and version. Every ServiceAccount may read it.
+    pub async fn get_schemas<K: Kind>(&self) -> kube::Result<Value> {
+        let request = http::Request::get(format!("/openapi/v3/apis/{}", K::api_version(&()))).body(Vec::new());
+        serde_json::from_str(&self.send(request.map_err(request::Error::BuildRequest), false).await?)
+            .map_err(kube::Error::SerdeError)
+    }
+
     pub async fn list<K: Kind + Decode>(&self, namespace: &str, params: &ListParams) -> kube::Result<Vec<K>> {
         let text = self.send(locate::<K>(namespace).list(params), false).await?;
         split_list(&text)?.into_iter().map(|item| decode(item.get())).collect()

@@ -60,6 +60,10 @@ impl ApiClient {
         let answer = match self.apply_status(write, version).await {
             // The leftovers of a removed part can lack a field that the schema requires.
             Err(kube::Error::Api(refusal)) if refusal.is_invalid() => return self.replace_status(write, version).await,
+            // An older CRD lacks a field. An apply fails for that, whereas a replacement only drops the field.
+            Err(kube::Error::Api(refusal)) if refusal.message.contains("field not declared in schema") => {
+                return self.replace_status(write, version).await;
+            }
             answer => answer?,
         };
         let applied = decode_metadata(&answer)?;

@@ -118,3 +118,37 @@ async fn a_conflict_is_an_error_only_if_the_status_was_not_published() {
     let (version, _) = write(&json!({}), vec![stored("8", &json!({"old": 1})), conflict()]).await;
     assert_eq!(version.unwrap().as_deref(), Some("8"));
 }
+
+#[tokio::test]
+async fn a_status_with_a_field_that_an_older_crd_lacks_is_written_without_it() {
+    let message = "failed to create typed patch object: .status.dump.attempts: field not declared in schema";
+    let unknown = (500, json!({"status": "Failure", "message": message, "code": 500}));
+    let (version, _) = write(&json!({}), vec![unknown, stored("8", &json!({}))]).await;
+    assert_eq!(version.unwrap().as_deref(), Some("8"));
+}
+
+/// An API server that takes `delay` for each answer, and asks for a pause of five seconds until `busy_for` has passed.
+fn serve_slowly(delay: Duration, busy_for: Duration) -> ApiClient {
+    let began = tokio::time::Instant::now();
+    let service = tower::service_fn(move |_: http::Request<Body>| async move {
+        sleep(delay).await;
+        let (code, text) = if began.elapsed() < busy_for { (429, "Too many requests") } else { (200, "{}") };
+        let answer = http::Response::builder().status(code).header("Retry-After", "5");
+        Ok::<_, Infallible>(answer.body(Body::from(text.as_bytes().to_vec())).unwrap())
+    });
+    ApiClient::new(Client::new(service, "web"), Leadership::default(), Counter::default())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_outlasts_two_webhooks_that_do_not_answer() {
+    serve_slowly(Duration::from_secs(21), Duration::ZERO).merge::<Pod>("web", "a", json!({})).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_is_repeated_after_the_pause_that_the_server_asks_for_but_a_failover_never_pauses() {
+    let client = serve_slowly(Duration::ZERO, Duration::from_secs(8));
+    let of_lease = client.merge::<k8s_openapi::api::coordination::v1::Lease>("web", "a", json!({})).await;
+    assert!(matches!(of_lease, Err(kube::Error::Api(status)) if status.code == 429));
+    client.merge::<Pod>("web", "a", json!({})).await.unwrap();
+    assert_eq!(client.writes.get(), 1 + 3);
+}
