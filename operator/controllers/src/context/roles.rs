@@ -11,6 +11,8 @@ use crate::clock::Now;
 
 /// After this time, in milliseconds, the agent is asked again and a Secret looked at again: somebody may have changed them by hand.
 const REPEAT_MS: u64 = 600_000;
+/// However many roles a cluster has, a changed password is noticed within this many milliseconds.
+const LONGEST_PAUSE_MS: u64 = 120_000;
 
 /// What came of declared roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,11 +48,24 @@ struct Asked {
     problems: Vec<RoleProblem>,
 }
 
+/// What a PostgresRole depends on, apart from its Secrets and PostgreSQL's catalogs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct RoleInputs {
+    pub(crate) role_version: Option<String>,
+    /// Its UID and its generation.
+    pub(crate) cluster: (Option<String>, Option<i64>),
+    pub(crate) term: Option<u64>,
+    /// The number of PostgresRoles of that cluster.
+    pub(crate) roles: u64,
+}
+
 /// What is remembered of one object that declares roles.
 #[derive(Debug, Default)]
 pub struct Roles {
     asked: Option<Asked>,
     verdict: Option<SpecVerdict>,
+    /// Of a PostgresRole: what it depended on when it was last found ready, and the time.
+    ready: Option<(RoleInputs, u64)>,
     /// Of a cluster: the Secrets that had the right owner when they were looked at, with that owner's UID and the time.
     owners: BTreeMap<String, (Option<String>, u64)>,
 }
@@ -80,6 +95,18 @@ impl RolesBook {
     /// Some primary was asked the very same before: what differs now was changed in PostgreSQL.
     pub(crate) fn is_repeated(&self, uid: &str, digest: &[u8]) -> bool {
         self.read(uid, |known| Some(known.asked.as_ref()?.digest == digest)).unwrap_or(false)
+    }
+
+    /// Notes that a PostgresRole is ready with these inputs, or with None that it is not.
+    pub(crate) fn note_ready(&self, uid: &str, inputs: Option<RoleInputs>, now: Now) {
+        self.update(uid, |known| known.ready = inputs.map(|inputs| (inputs, now.monotonic_ms)));
+    }
+
+    /// Whether its Secrets need not be read yet. The ready roles of a cluster take turns, one each second.
+    pub(crate) fn is_still_ready(&self, uid: &str, inputs: &RoleInputs, now: Now) -> bool {
+        let pause_ms = inputs.roles.saturating_mul(1_000).min(LONGEST_PAUSE_MS);
+        let ready = self.read(uid, |known| known.ready.clone());
+        ready.is_some_and(|(known, at_ms)| known == *inputs && now.monotonic_ms.saturating_sub(at_ms) < pause_ms)
     }
 
     /// Has the next round ask the agent.
@@ -131,5 +158,17 @@ mod tests {
         book.note_owner(&cluster("c"), "shop-ca", None, now);
         assert!(book.is_settled(&cluster("c"), "shop-ca", None, now));
         assert!(!book.is_settled(&cluster("d"), "shop-ca", None, now));
+    }
+
+    #[test]
+    fn many_ready_roles_read_their_secrets_seldom_but_at_once_after_a_change() {
+        let book = RolesBook::default();
+        let at = |monotonic_ms| Now { monotonic_ms, wall: Timestamp::UNIX_EPOCH };
+        for (roles, pause_ms) in [(3, 3_000), (100, 100_000), (1_000, 120_000)] {
+            let inputs = RoleInputs { roles, ..RoleInputs::default() };
+            book.note_ready("a", Some(inputs.clone()), at(0));
+            assert_eq!([pause_ms - 1, pause_ms].map(|ms| book.is_still_ready("a", &inputs, at(ms))), [true, false]);
+            assert!(!book.is_still_ready("a", &RoleInputs { term: Some(2), ..inputs }, at(1)));
+        }
     }
 }

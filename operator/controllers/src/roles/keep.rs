@@ -110,7 +110,10 @@ pub async fn keep_roles(
     request.holds_extensions = ExtensionImages::are_rolling_out(cluster);
     let now = context.clock.now();
     let digest = Sha256::digest(serde_json::to_vec(&request)?).to_vec();
-    let answered = match context.roles.answered(uid, &primary, &digest, now) {
+    // A slow primary counts as unavailable now and then. What it has answered in this term still holds.
+    let in_this_term = (primary.0.clone(), cluster.status.as_ref().and_then(|status| status.term));
+    let known = [&primary, &in_this_term].into_iter().find_map(|it| context.roles.answered(uid, it, &digest, now));
+    let answered = match known {
         Some(answered) => answered,
         None => {
             let report = match client.apply_roles(&address, &request).await {

@@ -10,7 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{
-    keep::{Asker, RolesError, expects_primary, keep_roles},
+    keep::{Asker, RolesError, expects_primary, find_served_term, keep_roles},
     owners::keep_owners,
     passwords::is_app_role,
     refusal::{find_refusal, find_rival},
@@ -19,7 +19,10 @@ use super::{
 };
 use crate::{
     backup::conditions::build_conditions,
-    context::{Context, roles::Verdict},
+    context::{
+        Context,
+        roles::{RoleInputs, Verdict},
+    },
     declared_roles::{Declared, declare_role, has_owner},
     finalizer::{has_finalizer, set_finalizer},
     kubernetes::{client::StatusGuard, events::EventType, watched::Watched},
@@ -52,6 +55,11 @@ pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Con
     if wants_finalizer != has_finalizer(&*role, FINALIZER) {
         keep_finalizer(&context, &role, wants_finalizer).await?;
     }
+    let (uid, now) = (role.uid().unwrap_or_default(), context.clock.now());
+    let inputs = cluster.as_deref().map(|cluster| observe_inputs(&context, &role, cluster));
+    if inputs.as_ref().is_some_and(|inputs| context.roles.is_still_ready(&uid, inputs, now)) {
+        return Ok(Action::requeue(LOOK_AGAIN));
+    }
     let state = keep_role(&context, &role, cluster.as_deref(), &declared).await?;
     let again = match state {
         RoleState::Waiting(..) if cluster.is_some_and(|cluster| expects_primary(&cluster)) => SOON,
@@ -59,7 +67,19 @@ pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Con
         RoleState::Refused(..) => SELDOM,
     };
     publish_status(&context, &role, &declared, &state).await?;
+    context.roles.note_ready(&uid, inputs.filter(|_| matches!(state, RoleState::Ready(..))), now);
     Ok(Action::requeue(again))
+}
+
+fn observe_inputs(context: &Context, role: &PostgresRole, cluster: &PostgresCluster) -> RoleInputs {
+    let namespaces = cluster.metadata.namespace.iter().chain(cluster.spec.role_namespaces.iter().flatten());
+    let all = namespaces.flat_map(|namespace| context.stores.postgres_roles.of_namespace(namespace));
+    RoleInputs {
+        role_version: role.resource_version(),
+        cluster: (cluster.uid(), cluster.metadata.generation),
+        term: find_served_term(cluster),
+        roles: all.filter(|other| other.spec.cluster_ref.name == role.spec.cluster_ref.name).count() as u64,
+    }
 }
 
 /// Has the primary make the role, and says what came of it.
