@@ -42,7 +42,7 @@ const WEAK: &str = "SELECT r.rolname::text, d.datname::text, setting FROM pg_db_
 
 /// Keeps the status current; never ends.
 pub async fn keep_looking(agent: Arc<Agent>) {
-    let mut looked: Option<(u64, Instant)> = None;
+    let mut looked: Option<((u64, bool), Instant)> = None;
     loop {
         sleep(TICK).await;
         let status = agent.board.status();
@@ -60,7 +60,8 @@ pub async fn keep_looking(agent: Arc<Agent>) {
             looked = None;
             continue;
         }
-        let generation = agent.server.postgres.generation();
+        // A promotion does not restart the server.
+        let generation = (agent.server.postgres.generation(), status.is_primary);
         if looked.is_some_and(|(of, at)| of == generation && at.elapsed() < LOOK_EVERY) {
             continue;
         }

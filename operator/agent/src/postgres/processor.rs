@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pgherd_core::{
     agent_api::REPLICATION_ROLE,
-    postgres::processor::{OtherProcessor, ProcessorVerdict, SETTING, decide_processor, render_forget},
+    postgres::processor::{OtherProcessor, ProcessorVerdict, SETTING, SEVERAL_KINDS, decide_processor, render_forget},
 };
 
 use super::{
@@ -40,11 +40,16 @@ pub async fn check(layout: &Layout, own: &'static str) -> Result<Option<OtherPro
     }
     let Some(row) = session.query(RECORD, &[&REPLICATION_ROLE, &SETTING]).await?.pop() else { return Ok(None) };
     let (is_standby, major): (bool, i32) = (row.get(0), row.get(1));
-    let change = match decide_processor(row.get(2), own, major.unsigned_abs(), databases) {
+    let record = |kind| format!("ALTER ROLE {REPLICATION_ROLE} SET {SETTING} = '{kind}'");
+    let (change, other) = match decide_processor(row.get(2), own, major.unsigned_abs(), databases) {
+        // Each write into such an index depends on the processor, so moving back repairs nothing.
+        ProcessorVerdict::Differs(other) if !is_standby && other.made_on != SEVERAL_KINDS => {
+            (record(SEVERAL_KINDS), Some(OtherProcessor { made_on: SEVERAL_KINDS.to_owned(), ..other }))
+        }
         ProcessorVerdict::Differs(other) => return Ok(Some(other)),
-        ProcessorVerdict::Record if !is_standby => format!("ALTER ROLE {REPLICATION_ROLE} SET {SETTING} = '{own}'"),
-        ProcessorVerdict::Forget if !is_standby => render_forget(),
+        ProcessorVerdict::Record if !is_standby => (record(own), None),
+        ProcessorVerdict::Forget if !is_standby => (render_forget(), None),
         _ => return Ok(None),
     };
-    session.execute(&format!("SET synchronous_commit = local; {change}")).await.map(|()| None)
+    session.execute(&format!("SET synchronous_commit = local; {change}")).await.map(|()| other)
 }

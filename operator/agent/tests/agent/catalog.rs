@@ -78,8 +78,7 @@ async fn another_kind_of_processor_is_named_only_while_it_has_trigram_indexes_th
     session.execute("CREATE INDEX ON public.t USING gist (name public.gist_trgm_ops)").await.unwrap();
     assert_eq!((on(own).await, on(other).await), (None, Some(vec!["app".to_owned()])));
 
-    session.execute("ALTER ROLE pgherd_replication SET pgherd.processor = s390x").await.unwrap();
-    assert!(on(own).await.is_some());
+    assert!(on(own).await.is_some(), "the other kind has been the primary, and may have written into the index");
     session.execute(&render_forget()).await.unwrap();
     assert_eq!(on(own).await, None, "the user has followed the advice");
 

@@ -23,6 +23,9 @@ pub struct OtherProcessor {
     pub databases: Vec<String>,
 }
 
+/// The record after primaries of two kinds. It fits no instance, so the warning stays until the user resets it.
+pub const SEVERAL_KINDS: &str = "several kinds";
+
 /// What follows from a look at the catalogs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProcessorVerdict {

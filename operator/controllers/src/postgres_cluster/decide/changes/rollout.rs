@@ -260,6 +260,15 @@ impl Round<'_> {
             return Some(format!("the next instance restarts once its node takes pods again: kubectl uncordon {node}"));
         }
         if let Some(stale) = self.find_other_collations().filter(|_| *step == RolloutStep::MovePrimary) {
+            let has_other_processor = |status: &InstanceStatus| status.health.other_processor.is_some();
+            if self.input.view.others().any(has_other_processor)
+                && !self.input.view.admitting_primary().is_some_and(has_other_processor)
+            {
+                return Some(format!(
+                    "a replica runs on another kind of processor than the one that built the indexes of database {stale}. Move all \
+                     instances to one kind. To go on anyway, annotate pgherd.dev/switchover=any, and then run REINDEX DATABASE"
+                ));
+            }
             return Some(format!(
                 "the new image sorts text otherwise than the indexes were built, of database {stale}: queries would miss rows until REINDEX \
                  DATABASE. To go on, annotate pgherd.dev/switchover=any; else set the image back"

@@ -1,6 +1,6 @@
 //! The condition `CollationsCurrent`.
 
-use pgherd_core::postgres::processor::{OtherProcessor, render_forget};
+use pgherd_core::postgres::processor::{OtherProcessor, SEVERAL_KINDS, render_forget};
 use pgherd_crds::{Reason, v1alpha1::conditions::COLLATIONS_CURRENT};
 
 use super::{Draft, StatusInput, name_some};
@@ -31,9 +31,10 @@ pub(super) fn collations_current(input: &StatusInput<'_>) -> Option<Draft> {
 fn describe_other_processor(input: &StatusInput<'_>) -> Option<Draft> {
     let (pod, OtherProcessor { made_on, now, databases }) =
         input.observed.pods.iter().find_map(|pod| Some((&pod.name, pod.status()?.health.other_processor.as_ref()?)))?;
+    let when = if made_on == SEVERAL_KINDS { "After that".to_owned() } else { format!("If that is {now}") };
     let message = format!(
         "{pod} runs on {now}, but the trigram indexes of {} were made on {made_on}, so queries may miss rows. Move all instances \
-         to one kind of processor. If that is {now}, run REINDEX DATABASE, then {}",
+         to one kind of processor. {when}, run REINDEX DATABASE, then {}",
         name_some(databases),
         render_forget()
     );
