@@ -43,11 +43,14 @@ pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
     let reason = match (refused.is_empty(), volumes, &restart, &altered) {
         (false, ..) => Reason::ParametersRefused,
         (true, Some(problem), ..) => problem.reason,
+        // The restart would discard the setting, so the user must move it into the spec first.
+        (true, None, Some((Reason::RestartNeeded, _)), Some(_)) => Reason::AlterSystem,
         (true, None, Some((reason, _)), _) => *reason,
         (true, None, None, Some(_)) => Reason::AlterSystem,
         (true, None, None, None) => return Draft::new(INSTANCES_CURRENT, "True", Reason::Current, ""),
     };
     let of_volumes = volumes.map(|problem| problem.message.clone());
+    let restart = restart.filter(|_| reason != Reason::AlterSystem);
     let texts = refused.into_iter().chain(of_volumes).chain(restart.map(|(_, text)| text)).chain(altered);
     Draft::new(INSTANCES_CURRENT, "False", reason, texts.collect::<Vec<_>>().join("; "))
 }

@@ -235,3 +235,12 @@ fn a_refusal_a_full_server_and_failed_housekeeping_are_named_while_the_primary_s
     cluster.primary().health = healthy;
     assert_eq!(cluster.attention_at(4), "");
 }
+
+#[test]
+fn no_restart_is_advised_that_would_discard_a_setting_of_alter_system() {
+    let mut cluster = Healthy::new();
+    cluster.primary().altered_parameters = vec!["shared_preload_libraries".into()];
+    cluster.primary().pending_restart = vec!["shared_preload_libraries".into()];
+    assert_eq!(cluster.attention_at(1), "AlterSystem");
+    assert!(!cluster.message("InstancesCurrent").contains("restart=now"));
+}
