@@ -88,6 +88,11 @@ async fn a_failing_database_discards_neither_the_others_nor_its_own_last_dump() 
 
     // pg_dump fails only after it has printed the schema.
     sql_in(&server, "chat", "UPDATE pg_class SET relfilenode = 999999 WHERE relname = 'lines'");
+    server.sql("DROP SCHEMA public CASCADE; CREATE SCHEMA public");
+    let (backup, _) = take(&server, &store, minio.location()).await;
+    let only_empty = dump(&store, &backup, Binaries::observe().unwrap(), &[]).await;
+    assert!(only_empty.is_err(), "an empty database postgres is no result, so the dump must be tried again");
+    server.sql("CREATE TABLE kept (id int)");
     let (partial, _) = dump_new_backup(&[]).await;
     let failed = &json!(partial)["failed"];
     assert!(failed["databases"] == json!(["chat"]) && failed["error"].to_string().contains("999999"), "{failed}");

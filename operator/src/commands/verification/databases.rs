@@ -41,6 +41,12 @@ pub(super) async fn observe_databases(server: &ScratchServer) -> Result<Vec<Data
     Ok(databases.collect())
 }
 
+/// False only if the database is known to have no table of a user.
+pub(super) async fn may_have_tables(server: &ScratchServer, database: &str) -> bool {
+    let query = "SELECT FROM pg_class WHERE oid >= 16384 AND relkind = 'r' LIMIT 1";
+    !async { server.session_in(database).await?.query(query, &[]).await }.await.is_ok_and(|rows| rows.is_empty())
+}
+
 /// pg_dump locks all tables at once, which production never has to. So the server is restarted with a larger lock table if it needs one.
 pub(super) async fn make_room_for_locks(server: &mut ScratchServer, database: &Database) -> Result<(), VerifyError> {
     let rows = match async { server.session_in(&database.name).await?.query(LOCKS, &[]).await }.await {

@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Trial, VerifyError,
-    databases::{Database, make_room_for_locks, observe_databases},
+    databases::{Database, make_room_for_locks, may_have_tables, observe_databases},
     restore_and_start,
     server::{ScratchServer, first_words},
 };
@@ -88,7 +88,8 @@ async fn dump_files(
             None => Err(VerifyError::NoDatabase(name.clone())),
         };
         match dumped {
-            Ok(()) => has_database = true,
+            // An empty database `postgres` is nearly always dumped, which must not keep the real one from being tried again.
+            Ok(()) => has_database = has_database || name != "postgres" || may_have_tables(server, name).await,
             // A store that fails would fail for the other databases too.
             Err(error @ VerifyError::Dump(_)) => return Err(error),
             Err(error) => {
