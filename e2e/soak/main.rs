@@ -8,6 +8,7 @@ mod kept;
 mod leftovers;
 mod plan;
 mod quiet;
+mod readers;
 mod report;
 mod restore;
 mod runs;
@@ -59,6 +60,7 @@ async fn main() -> Result<()> {
     cluster::install_operator().await?;
 
     let mut report = Report::default();
+    report.add("if no client writes, pgherd writes nothing", readers::check(&client).await);
     let outcome = async {
         let scene = Scene::begin(&client).await?;
         tokio::select! {
