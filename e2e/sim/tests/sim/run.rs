@@ -142,33 +142,18 @@ impl Scenario {
         }
         let instances = *random.pick(&[1, 2, 2, 3, 3, 3]);
         let (mode, acks) = if instances == 1 { (Mode::Off, 0) } else { (mode, acks.min(instances - 1)) };
+        let with = |faults| Self { mode, acks, instances, ..Self::new(seed, Mutant::None, faults) };
         if risks_volumes {
-            return Self {
-                seed,
-                mutant: Mutant::None,
-                mode,
-                acks,
-                instances,
-                faults: draw_volumes_at_risk(&random),
-                flushes_pages: false,
-            };
+            return with(draw_volumes_at_risk(&random));
         }
         if goes_back {
-            return Self {
-                seed,
-                mutant: Mutant::None,
-                mode,
-                acks,
-                instances,
-                faults: draw_history(&random, seed % 16 == 2),
-                flushes_pages: false,
-            };
+            return with(draw_history(&random, seed % 16 == 2));
         }
         let mut faults: Vec<Planned> = (0..*random.pick(&[1, 2, 2, 3])).map(|_| draw_change(&random)).collect();
         faults.push(draw(&random, mode));
         faults.extend(random.percent(60).then(|| draw_shortage(&random)));
         faults.extend(random.percent(50).then(|| draw_return(&random, &[Way::Apply, Way::Recreate, Way::Force])));
-        Self { seed, mutant: Mutant::None, mode, acks, instances, faults, flushes_pages: false }
+        with(faults)
     }
 }
 
