@@ -15,7 +15,7 @@ use pgherd_backup::prune::{PruneOptions, plan_prune};
 use pgherd_core::{
     agent_api::{InstanceConfig, InstanceStatus},
     backup::retention::RetentionPolicy,
-    cluster::register::{Register, Term, Voter, VoterSet},
+    cluster::register::{Register, Voter, VoterSet},
     postgres::timeline::TimelineId,
 };
 use pgherd_test_kit::server::Server;
@@ -27,7 +27,7 @@ use crate::{
     support::{
         Cluster, Instance,
         electing::wait_primary,
-        takeover::{TIMEOUT, bring_up, first_register, holder, session, wait_for, wait_write, written},
+        takeover::{TIMEOUT, bring_up, first_register, rebuilt_register, session, wait_for, wait_write, written},
     },
 };
 
@@ -72,16 +72,7 @@ fn put_snapshot_back(cluster: &Cluster) {
 fn create_again(cluster: &mut Cluster) -> Instance {
     let lost = cluster.register.view().register;
     let voters = vec![Voter { member: lost.holder.unwrap().member.unwrap(), pod: "c-0".to_owned() }];
-    cluster.register = Arc::new(MemoryRegister::new(Register {
-        term: Term(1),
-        seal_term: Term(2),
-        holder: Some(holder("c-0", "")),
-        released: true,
-        is_doubted: true,
-        system_id: lost.system_id,
-        quorum: VoterSet { voters, acks: 1 },
-        ..Register::default()
-    }));
+    cluster.register = Arc::new(MemoryRegister::new(rebuilt_register(lost.system_id, voters)));
     cluster.start("c-0", "created-again")
 }
 

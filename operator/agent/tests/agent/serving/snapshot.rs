@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use pgherd_agent::lease::store::MemoryRegister;
-use pgherd_core::cluster::register::{Register, Term, Voter, VoterSet};
+use pgherd_core::cluster::register::{Term, Voter};
 
 use super::{run_shell, start_cluster, wait_serving};
 use crate::support::{
     electing::wait_primary,
-    takeover::{holder, streams, wait_for},
+    takeover::{rebuilt_register, streams, wait_for},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -21,16 +21,8 @@ async fn a_copy_of_a_volume_becomes_a_member_of_its_own() {
     run_shell(cluster.root.path(), "rm -r c-1/volume; cp -a c-0/volume c-1");
     let member = status.member.unwrap();
     let voters = [("c-1", member.of_copy("c-1", Term(2))), ("c-0", member)];
-    cluster.register = Arc::new(MemoryRegister::new(Register {
-        term: Term(1),
-        seal_term: Term(2),
-        holder: Some(holder("c-0", "")),
-        released: true,
-        is_doubted: true,
-        system_id: status.system_id,
-        quorum: VoterSet { voters: voters.map(|(pod, member)| Voter { member, pod: pod.into() }).into(), acks: 1 },
-        ..Register::default()
-    }));
+    let voters = voters.map(|(pod, member)| Voter { member, pod: pod.into() }).into();
+    cluster.register = Arc::new(MemoryRegister::new(rebuilt_register(status.system_id, voters)));
     let [first, second] = ["c-0", "c-1"].map(|pod| cluster.start(pod, "new"));
     wait_primary(&cluster, &[&first, &second]).await.unwrap();
     wait_serving(&first).await;

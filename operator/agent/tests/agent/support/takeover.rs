@@ -25,6 +25,20 @@ pub fn first_register() -> Register {
     }
 }
 
+/// The register that the operator makes from volumes of the first term, of which `c-0` is the furthest.
+pub fn rebuilt_register(system_id: Option<String>, voters: Vec<Voter>) -> Register {
+    Register {
+        term: Term(1),
+        seal_term: Term(2),
+        holder: Some(holder("c-0", "")),
+        released: true,
+        is_doubted: true,
+        system_id,
+        quorum: VoterSet { voters, acks: 1 },
+        ..Register::default()
+    }
+}
+
 pub fn holder(pod: &str, uid: &str) -> Holder {
     Holder { pod: pod.into(), pod_uid: uid.into(), boot_nonce: String::new(), address: None, member: None }
 }
