@@ -19,7 +19,8 @@ use crate::base::layout::Layout;
 /// Classes of SQLSTATE that pass: insufficient resources, and operator intervention, to which "the database system is starting up"
 /// (57P03) and everything else belongs that a server says before it lets anybody in, or while it ends.
 const PASSING: [&str; 2] = ["53", "57"];
-/// The role is missing or may not log in; it is no superuser; as such it has a limit; the database is missing; the database is closed.
+/// The first three codes mean that the role may not log in, is no superuser, or has reached its connection limit. The other two mean
+/// that the database is missing or closed.
 const SHUT_OUT: [SqlState; 5] = [
     SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
     SqlState::INSUFFICIENT_PRIVILEGE,
