@@ -82,9 +82,14 @@ impl Requirement {
         }
     }
 
+    /// Whether the catalogs hold it already.
+    pub(crate) async fn is_met(&self, session: &Session) -> Result<bool, SqlError> {
+        Ok(!session.query(&self.proof, &[]).await?.is_empty())
+    }
+
     /// Runs the remedy if the proof fails.
     pub(crate) async fn meet(&self, session: &Session) -> Result<(), SqlError> {
-        if session.query(&self.proof, &[]).await?.is_empty() { session.execute(&self.remedy).await } else { Ok(()) }
+        if self.is_met(session).await? { Ok(()) } else { session.execute(&self.remedy).await }
     }
 }
 

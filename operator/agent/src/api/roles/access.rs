@@ -35,7 +35,7 @@ pub(super) async fn let_in(
 ) -> Result<(), Refusal> {
     let (name, access) = (&database.name, database.access);
     if !role.ordinary || session.query(REACHES_SUPERUSER, &[&owner]).await?.is_empty() {
-        let can_connect = !session.query(&Requirement::connect(name, &role.name).proof, &[]).await?.is_empty();
+        let can_connect = Requirement::connect(name, &role.name).is_met(session).await?;
         let writes = access == Access::ReadWrite;
         if !can_connect || !session.query(WRONG_DEFAULTS, &[&role.name, &owner, &writes]).await?.is_empty() {
             session.execute(&render_access(&role.name, name, owner, access).join("; ")).await?;
