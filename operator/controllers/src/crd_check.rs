@@ -45,8 +45,9 @@ fn list_missing(document: &Value) -> Vec<String> {
         for version in &crd.spec.versions {
             let kind = &crd.spec.names.kind;
             let served = &document["components"]["schemas"][format!("dev.pgherd.{}.{kind}", version.name)];
+            let schema = json!(version.schema);
             for part in ["spec", "status"] {
-                let own = &json!(version.schema)["openAPIV3Schema"]["properties"][part];
+                let own = &schema["openAPIV3Schema"]["properties"][part];
                 compare(own, &served["properties"][part], &format!("{kind}.{part}"), &mut missing);
             }
         }
