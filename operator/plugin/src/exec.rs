@@ -3,6 +3,10 @@
 
 use std::process::{Command, Output, Stdio};
 
+use pgherd_core::postgres::{
+    quote::render_conninfo,
+    session_settings::{Login, Setting},
+};
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 
@@ -16,10 +20,8 @@ pub(crate) const EXEC: Kind = Kind("v1", "pods/exec");
 /// pgherd's own program in an instance. The init container puts it there.
 pub(crate) const PROGRAM: &str = "/run/pgherd/bin/pgherd";
 
-/// What the plugin's own SQL runs with, whatever the users have set for the database.
-const SETTINGS: &str = "-csearch_path=pg_catalog -cdefault_transaction_read_only=off -cstatement_timeout=0 \
-    -cidle_session_timeout=0 -clock_timeout=10s -cclient_min_messages=error -crole=none -cstandard_conforming_strings=on \
-    -cquote_all_identifiers=off";
+/// The plugin's own SQL does not queue for a lock for long, and prints no notices.
+const SETTINGS: [Setting; 2] = [("lock_timeout", "10s"), ("client_min_messages", "error")];
 
 /// The container of PostgreSQL in one pod.
 #[derive(Clone, Copy)]
@@ -91,7 +93,8 @@ pub(crate) trait Server {
 
 /// The connection string for the plugin's own SQL.
 pub(crate) fn name_own_connection(database: &str) -> String {
-    format!("{} user=postgres client_encoding=UTF8 options='{SETTINGS}'", name_database(database))
+    let options = Login::Superuser { major: None }.render_options(&SETTINGS);
+    render_conninfo(&[("dbname", database), ("user", "postgres"), ("client_encoding", "UTF8"), ("options", &options)])
 }
 
 pub(crate) fn failed_to_run(error: std::io::Error) -> Error {
@@ -106,5 +109,5 @@ pub(crate) fn describe_failure(output: &Output) -> String {
 
 /// A database as a connection string: PostgreSQL's programs would misread a bare name with `=` in it.
 pub(crate) fn name_database(name: &str) -> String {
-    format!("dbname='{}'", name.replace('\\', r"\\").replace('\'', r"\'"))
+    render_conninfo(&[("dbname", name)])
 }

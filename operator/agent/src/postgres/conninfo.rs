@@ -2,10 +2,13 @@
 
 use std::path::Path;
 
-use pgherd_backup::replication::settings::{EVERY_SESSION, render_options};
 use pgherd_core::{
     agent_api::{REPLICATION_ROLE, paths::SERVER_CA},
-    postgres::{conf::REPLICA_TIMEOUT_SECONDS, quote::render_conninfo},
+    postgres::{
+        conf::REPLICA_TIMEOUT_SECONDS,
+        quote::render_conninfo,
+        session_settings::{Login, render_options},
+    },
 };
 
 use super::upstream::Upstream;
@@ -56,7 +59,7 @@ pub fn render_upstream_conninfo(
         ("keepalives_count", "3"),
     ];
     pairs.extend(address.as_deref().map(|address| ("hostaddr", address)));
-    let options = render_options(&EVERY_SESSION);
+    let options = Login::Ordinary.render_options(&[("client_encoding", "UTF8")]);
     pairs.extend(database.into_iter().flat_map(|name| [("dbname", name), ("options", &options)]));
     render_conninfo(&pairs)
 }

@@ -1,10 +1,10 @@
 //! Compares the catalogs before it changes them. Even a statement that changes nothing takes a transaction ID and writes WAL, and its
 //! commit would make an absent instance count as stale.
 
-use pgherd_backup::replication::settings::Setting;
 use pgherd_core::postgres::{
     quote::{quote_identifier, quote_literal},
     roles::render_membership,
+    session_settings::Setting,
 };
 
 use super::sql::{Session, SqlError};

@@ -3,12 +3,12 @@
 
 use std::{fs, io, path::PathBuf};
 
-use pgherd_backup::replication::settings::settings_of_role;
 use pgherd_core::{
     agent_api::{InstanceConfig, POOLER_ROLE, REPLICATION_ROLE},
     postgres::{
         quote::{quote_identifier, quote_literal},
         roles::{OWN_ROLES, RoleAttributes, WantedRole, is_reserved_database, is_superuser, render_role, why_reserved},
+        session_settings::settings_of_role,
     },
 };
 use tokio_postgres::Row;

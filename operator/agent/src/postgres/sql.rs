@@ -4,7 +4,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use futures::future::try_join_all;
-use pgherd_backup::replication::settings::{render_options, settings_of_superuser};
+use pgherd_backup::replication::settings::observe_superuser;
 use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
 use tokio_postgres::{
     Client, NoTls, Row, Socket, Statement,
@@ -131,7 +131,7 @@ impl Session {
     }
 
     /// The same with more settings.
-    pub(super) async fn connect_own_with(
+    pub(crate) async fn connect_own_with(
         layout: &Layout,
         database: &str,
         more: &[(&str, &str)],
@@ -158,8 +158,7 @@ impl Session {
     ) -> Result<Self, SqlError> {
         let mut config = tokio_postgres::Config::new();
         config.host_path(socket_dir).port(port).user(SUPERUSER).dbname(database).application_name("pgherd");
-        let settings = [settings_of_superuser(socket_dir, port).as_slice(), more].concat();
-        config.options(render_options(&settings)).connect_timeout(time_limit);
+        config.options(observe_superuser(socket_dir, port).render_options(more)).connect_timeout(time_limit);
         let mut session = Self::open(&config, NoTls, time_limit).await?;
         session.own = OwnBackend::register(&session.client).await;
         Ok(session)

@@ -6,6 +6,7 @@ use std::{fs, io, path::Path, sync::Arc, time::Duration};
 
 use fallible_iterator::FallibleIterator;
 use nix::sys::socket::{setsockopt, sockopt};
+use pgherd_core::postgres::session_settings::Login;
 use postgres_protocol::{
     authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256},
     message::{
@@ -22,7 +23,7 @@ use tokio::{
 use super::{
     ConnectOptions,
     error::ReplicationError,
-    settings::{EVERY_SESSION, NO_SENDER_TIMEOUT, settings_of_superuser},
+    settings::observe_superuser,
     tls::TlsError,
     wire::{ByteStream, Wire, parse_server_error},
 };
@@ -116,10 +117,19 @@ async fn start_session(
     options: &ConnectOptions,
     kind: SessionKind,
 ) -> Result<(), ReplicationError> {
-    let mut parameters = vec![("user", options.user.as_str()), ("application_name", options.application_name.as_str())];
+    let mut parameters = vec![
+        ("user", options.user.as_str()),
+        ("application_name", options.application_name.as_str()),
+        ("client_encoding", "UTF8"),
+    ];
     match kind {
-        SessionKind::Superuser => parameters.extend(settings_of_superuser(Path::new(&options.host), options.port)),
-        SessionKind::Replication => parameters.extend(EVERY_SESSION.into_iter().chain([NO_SENDER_TIMEOUT])),
+        SessionKind::Superuser => {
+            parameters.extend(observe_superuser(Path::new(&options.host), options.port).settings())
+        }
+        // A backup stops reading WAL while the store is slow, and the server must not take that for a lost standby.
+        SessionKind::Replication => {
+            parameters.extend(Login::Ordinary.settings().into_iter().chain([("wal_sender_timeout", "0")]))
+        }
     }
     match (kind, options.database.as_deref()) {
         (SessionKind::Superuser, database) => parameters.push(("database", database.unwrap_or(DEFAULT_DATABASE))),

@@ -22,6 +22,7 @@ pub mod processor;
 pub mod quote;
 pub mod roles;
 pub mod segment;
+pub mod session_settings;
 pub mod source;
 pub mod standby_minimums;
 pub mod statements;

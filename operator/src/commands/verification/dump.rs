@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use pgherd_agent::postgres::{binaries::ProgramError, sql::SUPERUSER};
 use pgherd_backup::{
     dumps::{DumpWriter, prune_dumps},
-    replication::settings::{render_options, settings_of_superuser},
+    replication::settings::observe_superuser,
     store::ObjectStore,
 };
 use pgherd_controllers::{
@@ -142,9 +142,10 @@ async fn dump_file(
     // As an argument, a name with `=` would be read as a connection string.
     command.env_remove("PGDATABASE").envs(database.map(|database| ("PGDATABASE", database.name_for_libpq())));
     // In the database's own encoding nothing is converted, so no byte can be refused.
-    let mut settings: Vec<(&str, &str)> = settings_of_superuser(sockets, port);
-    settings.retain(|(name, _)| *name != "client_encoding");
-    command.env("PGOPTIONS", render_options(&settings)).env("PGCLIENTENCODING", encoding).env("LC_ALL", "C");
+    command
+        .env("PGOPTIONS", observe_superuser(sockets, port).render_options(&[]))
+        .env("PGCLIENTENCODING", encoding)
+        .env("LC_ALL", "C");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     let failed = |source| VerifyError::from(ProgramError::Spawn { program: program.to_owned(), source });
     let mut child = command.spawn().map_err(failed)?;

@@ -16,10 +16,7 @@ use pgherd_agent::postgres::{
     extensions,
     sql::{SUPERUSER, Session, SqlError},
 };
-use pgherd_backup::{
-    memory::observe_memory_limit,
-    replication::settings::{render_options, settings_of_superuser},
-};
+use pgherd_backup::{memory::observe_memory_limit, replication::settings::observe_superuser};
 use pgherd_core::{
     agent_api::paths,
     backup::record::BackupRecord,
@@ -251,7 +248,7 @@ impl ScratchServer {
         args.extend(["--port", &port, "--host"].map(OsStr::new));
         args.push(self.trial.sockets.as_os_str());
         // The defaults of a database, such as read-only transactions or a timeout, must not look like damage.
-        let options = render_options(&settings_of_superuser(&self.trial.sockets, PORT));
+        let options = observe_superuser(&self.trial.sockets, PORT).render_options(&[("client_encoding", "UTF8")]);
         let output = self.trial.binaries.output("pg_amcheck", &args, &[("PGOPTIONS", &options)]).await?;
         if output.status.success() { Ok(Amcheck::Passed) } else { Err(VerifyError::Amcheck(first_words(output))) }
     }

@@ -9,13 +9,10 @@ use std::{
     time::Duration,
 };
 
-use pgherd_backup::replication::{
-    settings::{EVERY_SESSION, render_options},
-    tls::{PostgresTls, TlsError},
-};
+use pgherd_backup::replication::tls::{PostgresTls, TlsError};
 use pgherd_core::{
     agent_api::ServerAccess,
-    postgres::{connection::escape_pgpass, quote::render_conninfo},
+    postgres::{connection::escape_pgpass, quote::render_conninfo, session_settings::Login},
 };
 use pgherd_protocol::trust::trust_intermediates;
 use tokio_postgres::{
@@ -70,7 +67,7 @@ impl Access {
                 return Err(AccessError::Lacks(what));
             }
         }
-        config.application_name("pgherd").options(render_options(&EVERY_SESSION)).connect_timeout(CONNECT);
+        config.application_name("pgherd").options(Login::Ordinary.render_options(&[])).connect_timeout(CONNECT);
         config.ssl_mode(if is_plain { SslMode::Disable } else { SslMode::Require });
         let ca = access.ca.as_deref().filter(|_| !is_plain);
         if ca.is_none() && !is_plain {

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use pgherd_backup::replication::settings::{render_options, settings_of_superuser};
+use pgherd_backup::replication::settings::observe_superuser;
 use pgherd_core::postgres::quote::{quote_identifier, render_conninfo};
 use tokio_postgres::error::SqlState;
 
@@ -203,7 +203,7 @@ impl Dump {
         let (host, port) =
             (format!("--host={}", layout.socket_dir.display()), format!("--port={}", layout.postgres_port));
         // The settings of the database are there already, and must not change or refuse its schema.
-        let options = render_options(&settings_of_superuser(&layout.socket_dir, layout.postgres_port));
+        let options = observe_superuser(&layout.socket_dir, layout.postgres_port).render_options(&[]);
         let to = render_conninfo(&[("dbname", database), ("application_name", "pgherd"), ("options", &options)]);
         let (list, to, path) =
             (format!("--use-list={}", list.display()), format!("--dbname={to}"), self.path.display().to_string());

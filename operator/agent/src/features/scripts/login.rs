@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
-use pgherd_backup::replication::settings::{Setting, render_options};
-use pgherd_core::agent_api::{ScriptPlan, ScriptRepeat};
+use pgherd_core::{
+    agent_api::{ScriptPlan, ScriptRepeat},
+    postgres::session_settings::{NO_TRIGGERS, Setting, render_options},
+};
 use tokio::time::{Instant, sleep};
 use tokio_postgres::NoTls;
 
@@ -37,9 +39,7 @@ const DATABASES: &str = "SELECT datname::text FROM pg_database WHERE datallowcon
 
 /// A session of the superuser in which the users' event triggers don't fire.
 pub(super) async fn connect_admin(layout: &Layout, database: &str) -> Result<Session, SqlError> {
-    let admin = Session::connect_own(layout, database, TIMEOUT).await?;
-    admin.execute("SET session_replication_role = replica").await?;
-    Ok(admin)
+    Session::connect_own_with(layout, database, &[NO_TRIGGERS], TIMEOUT).await
 }
 
 /// The databases in which a script could run.

@@ -10,7 +10,7 @@ use std::{
 
 use pgherd_core::{
     cluster::register::{MemberId, Term},
-    postgres::{amount::is_same_value, conf_file::merge_conf, version::VersionLayout},
+    postgres::{amount::is_same_value, conf_file::merge_conf, session_settings::Login, version::VersionLayout},
 };
 
 use super::{
@@ -179,8 +179,10 @@ impl Upgrade {
         ];
         arguments.extend(more.iter().cloned());
         let arguments: Vec<&OsStr> = arguments.iter().map(OsString::as_os_str).collect();
+        let options = Login::Superuser { major: Some(observe_major(&self.volume.data)) }.render_options(&[]);
         // It writes scripts into the folder that it is started in.
-        let output = self.binaries.output_in(&self.folder, "pg_upgrade", &arguments, &[]).await?;
+        let output =
+            self.binaries.output_in(&self.folder, "pg_upgrade", &arguments, &[("PGOPTIONS", &options)]).await?;
         if output.status.success() {
             return Ok(());
         }

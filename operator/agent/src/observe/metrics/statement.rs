@@ -3,8 +3,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use pgherd_backup::replication::settings::{EVERY_SESSION, Setting, render_options};
-use pgherd_core::agent_api::METRICS_ROLE;
+use pgherd_core::{
+    agent_api::METRICS_ROLE,
+    postgres::session_settings::{Login, Setting},
+};
 use pgherd_protocol::queries::{Usage, UserQuery, is_metric_name};
 use tokio::task::JoinHandle;
 use tokio_postgres::{Client, Column as Described, NoTls, Row, error::SqlState, types::Type};
@@ -19,7 +21,7 @@ const MAX_COLUMNS: usize = 100;
 /// Connecting is quick where it works at all.
 const CONNECT: Duration = Duration::from_secs(1);
 
-/// They come after [`EVERY_SESSION`] and win. What a query sets for its session by itself ends with its transaction.
+/// They come after [`Login::settings`] and win. What a query sets for its session by itself ends with its transaction.
 const SETTINGS: [Setting; 9] = [
     ("search_path", "pg_catalog,public"),
     ("default_transaction_read_only", "on"),
@@ -51,7 +53,7 @@ impl Connection {
     pub(super) async fn open(layout: &Layout, database: &str) -> Result<Self, String> {
         let mut config = tokio_postgres::Config::new();
         config.host_path(&layout.socket_dir).port(layout.postgres_port).user(METRICS_ROLE).dbname(database);
-        config.options(render_options(&[EVERY_SESSION.as_slice(), &SETTINGS].concat())).connect_timeout(CONNECT);
+        config.options(Login::Ordinary.render_options(&SETTINGS)).connect_timeout(CONNECT);
         let connected = tokio::time::timeout(CONNECT, config.connect(NoTls)).await;
         let (client, connection) = connected
             .map_err(|_| "PostgreSQL accepts no connections".to_owned())?
