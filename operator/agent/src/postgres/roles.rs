@@ -229,7 +229,12 @@ pub(crate) async fn put_role(session: &Session, role: &WantedRole) -> Result<boo
         None => role.attributes.clone(),
     };
     if let Some(statement) = render_role(&role.name, !stored.is_empty(), &changes, verifier.as_deref()) {
-        session.execute(&statement).await?;
+        if verifier.is_some() {
+            session.execute_hidden(&statement).await?;
+            tracing::info!(role = role.name, "set the password of a role");
+        } else {
+            session.execute(&statement).await?;
+        }
     }
     Ok(known.is_some() && verifier.is_some())
 }

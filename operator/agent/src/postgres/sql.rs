@@ -5,6 +5,7 @@ use std::{fs, path::Path, time::Duration};
 
 use futures::future::try_join_all;
 use pgherd_backup::replication::settings::observe_superuser;
+use pgherd_core::postgres::session_settings::{HIDDEN, render_statements};
 use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
 use tokio_postgres::{
     Client, NoTls, Row, Socket, Statement,
@@ -205,6 +206,17 @@ impl Session {
     /// Runs statements without values or results.
     pub async fn execute(&self, statements: &str) -> Result<(), SqlError> {
         self.execute_within(statements, self.time_limit).await
+    }
+
+    /// The same for statements with a password, which stay out of the server's log. It needs a superuser.
+    pub(crate) async fn execute_hidden(&self, statements: &str) -> Result<(), SqlError> {
+        self.execute(&render_statements(&HIDDEN)).await?;
+        let outcome = self.execute(statements).await;
+        if matches!(outcome, Err(SqlError::Timeout)) {
+            return outcome;
+        }
+        // In a failed transaction the reset fails too, and the rollback does its work.
+        outcome.and(self.execute(&HIDDEN.map(|(name, _)| format!("RESET {name};")).concat()).await)
     }
 
     /// The same for what takes longer than a question.

@@ -117,7 +117,7 @@ impl Properties {
             let is_wanted = new.contains(property.role.as_str()) || self.may_change(property, declared);
             let Some(statement) = property.statement.as_ref().filter(|_| is_wanted) else { continue };
             ours.execute("SAVEPOINT property").await?;
-            match ours.execute(&format!("{statement}; RELEASE property")).await {
+            match ours.execute_hidden(&format!("{statement}; RELEASE property")).await {
                 Err(error) if error.refusal().is_some() => {
                     // PostgreSQL's message may hold the value.
                     tracing::warn!(what = property.what, "PostgreSQL refuses this property of the other server");

@@ -10,7 +10,7 @@ use pgherd_core::postgres::{
 use super::{
     MigrationError, NEAR_BYTES, TIMEOUT,
     properties::observe_major,
-    statements::{FOLLOWED, HIDE_STATEMENTS, LAST_LIMIT, NAME, SLOT},
+    statements::{FOLLOWED, LAST_LIMIT, NAME, SLOT},
 };
 use crate::postgres::{
     session::KNOWS_FAILOVER,
@@ -152,8 +152,7 @@ pub(super) async fn subscribe(
         if outlives_failover { ", failover = true" } else { "" }
     );
     // `conninfo` may hold a password.
-    follower.execute(HIDE_STATEMENTS).await?;
-    Ok(follower.execute(&statement).await?)
+    Ok(follower.execute_hidden(&statement).await?)
 }
 
 /// From PostgreSQL 17 on a slot can outlive a failover of its server.

@@ -62,11 +62,6 @@ pub(super) const PREPARE: &str = "CREATE SCHEMA pgherd_migration; \
 pub(super) const CLEAR: &str =
     "DROP PUBLICATION IF EXISTS pgherd_migration; DROP SCHEMA IF EXISTS pgherd_migration CASCADE";
 
-/// Keeps the session's statements out of the server's log and statistics. Parameters of extensions that are not loaded do no harm.
-pub(super) const HIDE_STATEMENTS: &str = "SET log_min_error_statement = panic; SET log_statement = none; SET log_min_duration_statement = -1; \
-    SET log_min_duration_sample = -1; SET log_transaction_sample_rate = 0; SET track_activities = off; \
-    SET pg_stat_statements.track = none; SET pgaudit.log = none";
-
 /// How many connections a database takes, as its last mark says.
 pub(super) const LAST_LIMIT: &str =
     "coalesce((SELECT connection_limit FROM pgherd_migration.mark ORDER BY id DESC LIMIT 1), -1)";

@@ -6,7 +6,10 @@
 
 use std::time::Duration;
 
-use pgherd_core::postgres::quote::{quote_identifier, quote_literal};
+use pgherd_core::postgres::{
+    quote::{quote_identifier, quote_literal},
+    session_settings::HIDDEN,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -20,6 +23,9 @@ const MAX_INTERRUPTIONS: u32 = 2;
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 const COMMENT: &str = "SELECT obj_description(to_regprocedure($1), 'pg_proc')";
+/// No other session has both this process ID and this start time. The names must not depend on the script's `search_path`.
+const OWN_SESSION: &str = "SELECT pg_catalog.concat(pid, ' ', extract(epoch FROM backend_start)) \
+    FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())";
 const LAGGING: &str = "SELECT FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn < $1::text::pg_lsn";
 
 /// How often one text of a script was begun without an end.
@@ -74,10 +80,21 @@ impl<'a> Attempt<'a> {
         Ok(Self { admin, function, before: Interruptions::parse(stored, sha256) })
     }
 
-    /// Commits the attempt. With it, `role` can store this one record and nothing else.
-    pub(super) async fn commit(&self, name: &str, role: &str, record: &Record) -> Result<(), ScriptError> {
+    /// Commits the attempt. With it, `role` can store this one record and nothing else. The statements of the `hidden` session
+    /// then stay out of the log.
+    pub(super) async fn commit(
+        &self,
+        name: &str,
+        role: &str,
+        record: &Record,
+        hidden: Option<&Session>,
+    ) -> Result<(), ScriptError> {
         let (function, role) = (&self.function, quote_identifier(role));
-        let body = quote_literal(&format!("{}; DROP FUNCTION {function}", record.render(name)));
+        let hiding = match hidden {
+            Some(session) => render_hiding(session).await?,
+            None => String::new(),
+        };
+        let body = quote_literal(&format!("{hiding}{}; DROP FUNCTION {function}", record.render(name)));
         let comment = self.render_comment(&self.before.count_another()?);
         let statements = format!(
             "CREATE FUNCTION {function} RETURNS void LANGUAGE sql SECURITY DEFINER SET search_path = pg_catalog, pg_temp \
@@ -119,4 +136,12 @@ impl<'a> Attempt<'a> {
     fn render_comment(&self, interruptions: &Interruptions) -> String {
         format!("COMMENT ON FUNCTION {} IS {}", self.function, quote_literal(&interruptions.render()))
     }
+}
+
+/// Only a superuser may turn the log off, so the attempt's function does that. It works for this one session, or else the script's role
+/// could call it to hide any statement.
+async fn render_hiding(session: &Session) -> Result<String, SqlError> {
+    let own: String = session.query(OWN_SESSION, &[]).await?.iter().map(|row| row.get::<_, &str>(0)).collect();
+    let settings = HIDDEN.map(|(name, value)| format!("set_config('{name}', '{value}', true)")).join(", ");
+    Ok(format!("SELECT {settings} WHERE ({OWN_SESSION}) = {}; ", quote_literal(&own)))
 }

@@ -55,7 +55,7 @@ pub(super) async fn run_script(
     records::ensure_schema(&admin).await?;
     let is_erased = plan.repeat == ScriptRepeat::InEachCopy;
     let record = Record { sha256, ran_at: Some(Timestamp::now()), owner: Some(owner.clone()), is_erased };
-    attempt.commit(&plan.name, role, &record).await?;
+    attempt.commit(&plan.name, role, &record, plan.is_secret.then_some(&session)).await?;
 
     match stop.run_until_cancelled(run_transaction(session, &attempt, plan, &statements)).await {
         Some(Ok(())) => {
