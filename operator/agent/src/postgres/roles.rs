@@ -147,9 +147,11 @@ pub async fn ensure_pooler(session: &Session) -> Result<(), RolesError> {
         Requirement {
             proof: format!(
                 "SELECT FROM pg_namespace, aclexplode(nspacl) WHERE nspname = '{role}' AND pg_get_userbyid(grantee) = '{role}' \
-                AND privilege_type = 'USAGE'"
+                AND privilege_type = 'USAGE' AND nspowner IN (SELECT oid FROM pg_roles WHERE rolsuper)"
             ),
-            remedy: format!("CREATE SCHEMA IF NOT EXISTS {role}; GRANT USAGE ON SCHEMA {role} TO {role}"),
+            remedy: format!(
+                "CREATE SCHEMA IF NOT EXISTS {role}; ALTER SCHEMA {role} OWNER TO CURRENT_USER; GRANT USAGE ON SCHEMA {role} TO {role}"
+            ),
         },
         Requirement {
             proof: format!(

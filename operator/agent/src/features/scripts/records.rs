@@ -33,7 +33,8 @@ const OWNER: &str = "SELECT pg_get_userbyid(datdba)::text FROM pg_database WHERE
 /// If the conversion is lost in a failover, the next primary converts again. So it waits for no replica.
 const LOCK_OLD_TABLE: &str = "BEGIN READ WRITE; SET LOCAL search_path = pg_catalog; SET LOCAL synchronous_commit = local; \
     SET LOCAL lock_timeout = '2s'; LOCK TABLE pgherd_scripts.runs";
-const OLD_RECORDS: &str = "SELECT name, sha256, extract(epoch FROM ran_at)::int8 FROM pgherd_scripts.runs";
+const OLD_RECORDS: &str = "SELECT name::text, sha256::text, extract(epoch FROM ran_at)::int8 FROM pgherd_scripts.runs \
+    WHERE (name, sha256, ran_at) IS NOT NULL";
 
 /// What a database remembers of a script that has run. A dump without comments leaves a record in which everything is unknown.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -46,6 +47,9 @@ pub(super) struct Record {
     pub(super) owner: Option<String>,
     /// The script ran in a copy, and that copy opened only after the old values were erased.
     pub(super) is_erased: bool,
+    /// It comes from a schema of an ordinary role, so it counts only in its own database.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_adopted: bool,
 }
 
 impl Record {
@@ -75,7 +79,7 @@ pub(super) async fn list_all(layout: &Layout) -> Result<Vec<ScriptRecord>, Scrip
         if has_old_table(&admin).await? {
             convert_old_table(&admin, &database, &observe_owner(&admin).await?).await?;
         }
-        for (name, record) in read_all(&admin).await? {
+        for (name, record) in read_all(&admin).await?.into_iter().filter(|(_, record)| !record.is_adopted) {
             let Record { sha256, ran_at, is_erased, .. } = record;
             found.push((ran_at, ScriptRecord { name, database: database.clone(), sha256, is_erased }));
         }
@@ -115,7 +119,7 @@ pub(super) async fn convert_old_table(session: &Session, database: &str, owner: 
         session.execute(LOCK_OLD_TABLE).await?;
         for row in session.query(OLD_RECORDS, &[]).await? {
             let ran_at = Timestamp::from_second(row.get(2)).ok();
-            let record = Record { sha256: row.get(1), ran_at, owner: Some(owner.to_owned()), is_erased: false };
+            let record = Record { sha256: row.get(1), ran_at, owner: Some(owner.to_owned()), ..Record::default() };
             session.execute(&record.render(row.get(0))).await?;
         }
         session.execute(&format!("DROP TABLE pgherd_scripts.runs; {}; COMMIT", render_view())).await
@@ -124,6 +128,19 @@ pub(super) async fn convert_old_table(session: &Session, database: &str, owner: 
         "pgherd has to replace the table pgherd_scripts.runs of the database {database} with a view, so remove what uses that table"
     );
     convert.await.map_err(|error| ScriptError::of_own_statement(&error, &fix))
+}
+
+/// Renames the schema of an ordinary role, and copies its records into a new one. Nothing that the role has put there can then stop a
+/// script. The copies name no role, because the originals could name the superuser.
+pub(super) async fn adopt(admin: &Session) -> Result<(), SqlError> {
+    let records = read_all(admin).await?;
+    let former = format!("pgherd_scripts_{}", uuid::Uuid::new_v4().simple());
+    admin.execute(&format!("BEGIN; ALTER SCHEMA pgherd_scripts RENAME TO {former}")).await?;
+    ensure_schema(admin).await?;
+    for (name, record) in records {
+        admin.execute(&Record { owner: None, is_erased: false, is_adopted: true, ..record }.render(&name)).await?;
+    }
+    admin.execute("COMMIT").await
 }
 
 /// Creates the schema and the view unless they exist.

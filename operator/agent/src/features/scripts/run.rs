@@ -54,7 +54,8 @@ pub(super) async fn run_script(
     }
     records::ensure_schema(&admin).await?;
     let is_erased = plan.repeat == ScriptRepeat::InEachCopy;
-    let record = Record { sha256, ran_at: Some(Timestamp::now()), owner: Some(owner.clone()), is_erased };
+    let record =
+        Record { sha256, ran_at: Some(Timestamp::now()), owner: Some(owner.clone()), is_erased, is_adopted: false };
     attempt.commit(&plan.name, role, &record, plan.is_secret.then_some(&session)).await?;
 
     match stop.run_until_cancelled(run_transaction(session, &attempt, plan, &statements)).await {
@@ -91,6 +92,9 @@ async fn prepare_records(
     owner: &str,
 ) -> Result<(), ScriptError> {
     let others = records::list_other_owners(admin).await?;
+    if let Some(other) = others.first().filter(|_| plan.repeat == ScriptRepeat::InEachCopy) {
+        return adopt_records(layout, admin, plan, other, owner).await;
+    }
     if let Some(other) = others.iter().find(|other| *other != role) {
         return Err(ScriptError::Failed(format!(
             "the schema pgherd_scripts or something in it belongs to the role \"{other}\", which could use that to act as \
@@ -104,6 +108,28 @@ async fn prepare_records(
     } else {
         records::convert_old_table(&log_in(layout, admin, plan, role).await?, &plan.database, owner).await
     }
+}
+
+/// A copy opens only after its scripts, so nobody could correct a schema that the role `other` owns.
+async fn adopt_records(
+    layout: &Layout,
+    admin: &Session,
+    plan: &ScriptPlan,
+    other: &str,
+    owner: &str,
+) -> Result<(), ScriptError> {
+    if records::has_old_table(admin).await? {
+        let convert = async {
+            records::convert_old_table(&log_in(layout, admin, plan, other).await?, &plan.database, owner).await
+        };
+        match convert.await {
+            Err(ScriptError::Failed(why)) => {
+                tracing::warn!(why, "the table pgherd_scripts.runs holds no usable records")
+            }
+            converted => converted?,
+        }
+    }
+    Ok(records::adopt(admin).await?)
 }
 
 /// None if the script is due.
