@@ -32,5 +32,4 @@ spec:
   - name: mask
     run: EachCopy
     database: app
-    role: postgres              # the superuser reaches every row, whoever owns it
     configMapKeyRef: {name: masking, key: mask.sql}

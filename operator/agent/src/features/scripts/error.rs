@@ -68,7 +68,10 @@ fn describe(plan: &ScriptPlan, said: &DbError) -> String {
     if plan.is_secret || (is_for_copies && !is_about_text && !is_about_rights) {
         "the message is in PostgreSQL's log".to_owned()
     } else if is_for_copies && is_about_rights {
-        format!("{} (a script with role: postgres reaches every row)", said.message())
+        format!(
+            "{} (mask a table as its owner, who can lift row security with ALTER TABLE … NO FORCE ROW LEVEL SECURITY)",
+            said.message()
+        )
     } else {
         said.message().to_owned()
     }
