@@ -19,6 +19,7 @@ mod slowness;
 mod standby;
 mod status;
 mod upgrade;
+mod version;
 mod warming;
 mod work;
 
@@ -52,6 +53,7 @@ pub use status::{
     UpstreamSilence, VolumeRoom,
 };
 pub use upgrade::{UpgradeAnswer, UpgradeQuestion, UpgradeReport};
+pub use version::Feature;
 pub use warming::{PagesRequest, Warming};
 pub use work::{Work, WorkKind};
 

@@ -199,6 +199,9 @@ pub struct InstanceStatus {
     pub pod_uid: String,
     /// Chosen at this start of the agent.
     pub boot_nonce: String,
+    /// The agent's release, for [`Self::supports`]. Agents up to 0.9.0 don't send this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent_version: Option<String>,
     /// The data directory; none while there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberId>,
