@@ -115,13 +115,13 @@ pub enum TlsMode {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HbaRule {
-    /// Database name, or `all`.
+    /// A database, `all`, `sameuser` or `samerole`. Separate several with commas.
     #[x_kube(validation = Rule::new("!self.contains('\"') && !self.contains('\\n') && !self.contains('\\r')").message("database must be all, or a name without quotes and line breaks"))]
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = 250))]
     pub database: String,
-    /// Role name, or `all`.
+    /// A role, `all`, or `+name` for the members of a role. Separate several with commas.
     #[x_kube(validation = Rule::new("!self.contains('\"') && !self.contains('\\n') && !self.contains('\\r')").message("user must be all, or a name without quotes and line breaks"))]
-    #[schemars(length(min = 1, max = 63))]
+    #[schemars(length(min = 1, max = 250))]
     pub user: String,
     /// CIDR such as 10.0.0.0/8, or `all`.
     #[x_kube(validation = Rule::new("self == 'all' || isCIDR(self)").message("address must be a CIDR such as 10.0.0.0/8, or all"))]

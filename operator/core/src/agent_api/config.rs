@@ -103,9 +103,9 @@ pub enum ReplicaSourcePolicy {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HbaEntry {
-    /// Database name or `all`.
+    /// Names of databases and keywords, separated by commas.
     pub database: String,
-    /// Role name or `all`.
+    /// Names of roles, groups and `all`, separated by commas.
     pub user: String,
     /// CIDR or `all`.
     pub address: String,

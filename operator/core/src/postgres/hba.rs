@@ -1,8 +1,13 @@
 //! pg_hba.conf, the same on every instance: no entry names a node, so a new replica joins without a change of it.
 //!
-//! The order carries the safety: the superuser and the replication role are settled before the user's entries come, and
-//! the last line rejects whatever no line before it has taken.
+//! The order carries the safety: the replication role is settled before the user's entries come, and the last line rejects whatever no
+//! line before it has taken. The superuser reaches those entries only if it is declared and uses TLS, and none of them waives its password.
 
+mod check;
+mod names;
+
+pub use self::check::{HbaError, is_cidr, list_changed_rules, list_lacking_forms, validate_hba};
+use self::names::{Field, Names};
 use super::{
     quote::quote_hba_field,
     roles::{OWN_ROLES, SUPERUSER},
@@ -15,6 +20,9 @@ pub const IDENT_MAP: &str = "pgherd";
 pub const CERTIFIED_ROLES: [&str; 2] = [POOLER_ROLE, REPLICATION_ROLE];
 /// The map from the subjects of their certificates to these roles.
 const SUBJECT_MAP: &str = "pgherd_subjects";
+/// The map in which a certificate opens the role of its name, unless that is the superuser or one of pgherd's. A group could have them
+/// as members.
+const CLIENT_MAP: &str = "pgherd_clients";
 /// From this major version on a name that begins with `/` is a regular expression, in quotes as well (`regcomp_auth_token` in `hba.c`), and
 /// pg_ident.conf knows `all`.
 const KNOWS_EXPRESSIONS: u32 = 16;
@@ -40,8 +48,7 @@ fn render_own_method(admitted: Admitted) -> String {
 /// The local superuser and pgherd's own role: what comes before everything else.
 fn render_own(admitted: Admitted) -> String {
     let cert = render_own_method(admitted);
-    let superuser =
-        if admitted.superuser { format!("hostssl all {SUPERUSER} all scram-sha-256\n") } else { String::new() };
+    let refused = if admitted.superuser { "hostnossl" } else { "host" };
     format!(
         "# Written by pgherd at every start; changes are lost. Entries of your own go into postgresql.pgHba.\n\
          # TYPE  DATABASE  USER  ADDRESS  METHOD\n\
@@ -50,7 +57,7 @@ fn render_own(admitted: Admitted) -> String {
          hostssl postgres {REPLICATION_ROLE} all {cert}\n\
          host all {REPLICATION_ROLE} all reject\n\
          host replication all all reject\n\
-         {superuser}host all {SUPERUSER} all reject\n"
+         {refused} all {SUPERUSER} all reject\n"
     )
 }
 
@@ -75,41 +82,33 @@ pub fn render_hba(entries: &[HbaEntry], version: u32, admitted: Admitted) -> Str
         text.push_str(&format!("hostssl postgres {POOLER_ROLE} all {cert}\nhost all {POOLER_ROLE} all reject\n"));
     }
     let clients = if admitted.plain { "host" } else { "hostssl" };
-    for entry in entries {
-        let address = if entry.address == "all" { "all".to_owned() } else { quote_hba_field(&entry.address) };
-        let database = render_name(&entry.database, version);
-        let whom = format!("{database} {} {address}", render_name(&entry.user, version));
-        if entry.method == "cert" && admitted.client_ca {
-            // The user's CA must open none of pgherd's roles. Only that of a migration has a password.
-            for own in OWN_ROLES.into_iter().filter(|own| entry.user == "all" || entry.user == *own) {
-                text.push_str(&format!("hostssl {database} {own} {address} scram-sha-256\n"));
-            }
-        }
-        if entry.method == "cert" && admitted.plain {
-            // A certificate comes by TLS alone, and a later line must not let the same clients in without one.
-            text.push_str(&format!("hostnossl {whom} reject\nhostssl {whom} \"cert\"\n"));
-        } else {
-            text.push_str(&format!("{clients} {whom} {}\n", quote_hba_field(&entry.method)));
-        }
-    }
+    text.extend(entries.iter().map(|entry| render_entry(entry, version, admitted)));
     text.push_str(&format!("{clients} all all all scram-sha-256\nhost all all all reject\n"));
     text
 }
 
-/// `all` keeps its meaning, every other name is quoted and loses any.
-fn render_name(name: &str, version: u32) -> String {
-    match name {
-        "all" => name.to_owned(),
-        name if name.starts_with('/') && version >= KNOWS_EXPRESSIONS => quote_hba_field(&render_expression(name)),
-        name => quote_hba_field(name),
+fn render_entry(entry: &HbaEntry, version: u32, admitted: Admitted) -> String {
+    let address = if entry.address == "all" { "all".to_owned() } else { quote_hba_field(&entry.address) };
+    let (databases, users) = (Names::of(entry, Field::Database).render(version), Names::of(entry, Field::User));
+    let line = |kind: &str, users: &str, method: &str| format!("{kind} {databases} {users} {address} {method}\n");
+    let (whom, method) = (users.render(version), quote_hba_field(&entry.method));
+    let mut text = match (admitted.superuser && users.contains(SUPERUSER), entry.method.as_str()) {
+        (true, "cert") => line("hostssl", SUPERUSER, "scram-sha-256 clientcert=verify-full"),
+        (true, "md5") => line("hostssl", SUPERUSER, "scram-sha-256"),
+        _ => String::new(),
+    };
+    if entry.method != "cert" {
+        return text + &line(if admitted.plain { "host" } else { "hostssl" }, &whom, &method);
     }
-}
-
-/// The expression that fits this name alone.
-fn render_expression(name: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || c == '_' || !c.is_ascii();
-    let escaped: String = name.chars().map(|c| if plain(c) { c.to_string() } else { format!("\\{c}") }).collect();
-    format!("/^{escaped}$")
+    // The user's CA must open none of pgherd's roles. Only that of a migration has a password.
+    for own in OWN_ROLES.into_iter().filter(|own| admitted.client_ca && users.contains(own)) {
+        text.push_str(&line("hostssl", own, "scram-sha-256"));
+    }
+    if admitted.plain {
+        // A certificate comes by TLS alone, and a later line must not let the same clients in without one.
+        text.push_str(&line("hostnossl", &whom, "reject"));
+    }
+    text + &line("hostssl", &whom, &if users.has_group() { format!("{method} map={CLIENT_MAP}") } else { method })
 }
 
 /// Renders pg_ident.conf: over the unix socket the operating system user that runs PostgreSQL may be the superuser, and so any role; before
@@ -120,6 +119,7 @@ pub fn render_ident(os_user: &str, version: u32) -> String {
     for role in CERTIFIED_ROLES {
         text.push_str(&format!("{SUBJECT_MAP} \"CN={role}\" {role}\n"));
     }
+    text.push_str(&format!("{CLIENT_MAP} \"/^(?!(?:{SUPERUSER}|{})$)(.*)$\" \\1\n", OWN_ROLES.join("|")));
     let roles: &[&str] = if version >= KNOWS_EXPRESSIONS { &["all"] } else { &[METRICS_ROLE, POOLER_ROLE, SUPERUSER] };
     for role in roles {
         text.push_str(&format!("{IDENT_MAP} {} {role}\n", quote_hba_field(os_user)));
@@ -134,92 +134,11 @@ pub fn render_ident_line(os_user: &str, version: u32, role: &str) -> Option<Stri
         .then(|| format!("{IDENT_MAP} {} {}\n", quote_hba_field(os_user), quote_hba_field(role)))
 }
 
-/// A pg_hba.conf entry that is refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("postgresql.pgHba[{index}].{field}: {why}; {fix}")]
-pub struct HbaError {
-    /// The entry's index, from 0.
-    pub index: usize,
-    /// The field.
-    pub field: &'static str,
-    /// What is wrong.
-    pub why: String,
-    /// What to write instead.
-    pub fix: String,
-}
-
-/// Checks the user's entries.
-///
-/// # Errors
-/// Every entry that is refused.
-pub fn validate_hba(entries: &[HbaEntry]) -> Result<(), Vec<HbaError>> {
-    let mut errors = Vec::new();
-    for (index, entry) in entries.iter().enumerate() {
-        let mut refuse = |field: &'static str, why: String, fix: &str| {
-            errors.push(HbaError { index, field, why, fix: fix.to_owned() });
-        };
-        for (field, name) in [("database", &entry.database), ("user", &entry.user)] {
-            if let Some(why) = why_no_name(name) {
-                refuse(field, why, "write all, or the name as it is in PostgreSQL, without quotes");
-            }
-        }
-        if entry.database == "replication" {
-            refuse(
-                "database",
-                "pgherd makes the entries for replication".to_owned(),
-                "leave the entry out: replicas need none",
-            );
-        }
-        if [SUPERUSER, REPLICATION_ROLE].contains(&entry.user.as_str()) {
-            refuse(
-                "user",
-                format!("pgherd makes the entries for the role {}", entry.user),
-                "use a role of your own, or give postgres a password in spec.roles",
-            );
-        }
-        if entry.address != "all" && !is_cidr(&entry.address) {
-            refuse(
-                "address",
-                format!("\"{}\" is not an address range", entry.address),
-                "write all, 10.0.0.0/8 or fd00::/8",
-            );
-        }
-        if !["scram-sha-256", "md5", "cert", "reject"].contains(&entry.method.as_str()) {
-            let fix = "use scram-sha-256, md5, cert or reject";
-            refuse("method", format!("\"{}\" is not allowed", entry.method), fix);
-        }
-    }
-    if errors.is_empty() { Ok(()) } else { Err(errors) }
-}
-
-/// Why the text can't stand for a database or role name; None when it can.
-fn why_no_name(name: &str) -> Option<String> {
-    if name.is_empty() {
-        return Some("it is empty".to_owned());
-    }
-    if name.len() > 63 {
-        return Some("it is longer than 63 bytes".to_owned());
-    }
-    name.chars().any(|c| c.is_control() || c == '"').then(|| "it holds a quote or a control character".to_owned())
-}
-
-/// An IP address with a prefix length.
-#[must_use]
-pub fn is_cidr(text: &str) -> bool {
-    let Some((address, length)) = text.split_once('/') else {
-        return false;
-    };
-    let (Ok(address), Ok(length)) = (address.parse::<std::net::IpAddr>(), length.parse::<u8>()) else {
-        return false;
-    };
-    length <= if address.is_ipv4() { 32 } else { 128 }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn entry(database: &str, user: &str, address: &str, method: &str) -> HbaEntry {
+    pub(super) fn entry(database: &str, user: &str, address: &str, method: &str) -> HbaEntry {
         let [database, user, address, method] = [database, user, address, method].map(str::to_owned);
         HbaEntry { database, user, address, method }
     }
@@ -292,12 +211,14 @@ mod tests {
 
     #[test]
     fn the_superuser_is_let_in_by_tls_and_password_alone_and_only_on_request() {
-        let line = "hostssl all postgres all scram-sha-256\n";
         let admitted = Admitted { plain: true, superuser: true, ..Admitted::default() };
-        let asked = render_hba(&[], 17, admitted);
-        assert!(asked.contains(&format!("{line}host all postgres all reject\n")), "{asked}");
-        assert!(!render_hba(&[], 17, Admitted::default()).contains(line));
-        assert!(!render_closed_hba(admitted).contains(line));
+        let asked = render_hba(&[entry("all", "all", "all", "cert")], 17, admitted);
+        let lines =
+            "hostnossl all postgres all reject\nhostssl all postgres all scram-sha-256 clientcert=verify-full\n";
+        assert!(asked.contains(lines), "{asked}");
+        for text in [render_hba(&[], 17, Admitted::default()), render_closed_hba(admitted)] {
+            assert!(text.contains("host all postgres all reject\n"), "{text}");
+        }
     }
 
     #[test]
@@ -305,21 +226,5 @@ mod tests {
         assert!(render_ident("postgres", 17).ends_with("pgherd \"postgres\" all\n"));
         assert!(render_ident("postgres", 15).ends_with("pgherd \"postgres\" postgres\n"));
         assert!(render_ident("postgres", 15).contains("pgherd \"postgres\" pgherd_metrics\n"));
-    }
-
-    #[test]
-    fn trust_and_the_superuser_and_odd_addresses_are_refused() {
-        for (bad, field) in [
-            (entry("all", "all", "all", "trust"), "method"),
-            (entry("all", "postgres", "all", "cert"), "user"),
-            (entry("replication", "all", "all", "cert"), "database"),
-            (entry("all", "all", "10.0.0.0", "cert"), "address"),
-            (entry("all", "all", "10.0.0.0/33", "cert"), "address"),
-            (entry("", "all", "all", "cert"), "database"),
-        ] {
-            let errors = validate_hba(&[bad]).expect_err(field);
-            assert_eq!(errors.iter().map(|error| error.field).collect::<Vec<_>>(), [field]);
-        }
-        assert_eq!(validate_hba(&[entry("shop", "app", "fd00::/8", "scram-sha-256")]), Ok(()));
     }
 }
