@@ -248,6 +248,12 @@ reasons! {
         "correct the field that the message names: `kubectl edit pgc CLUSTER`";
     SizeTooSmall => NeedsYou, "a size has no unit, or has the unit m instead of Mi",
         "correct the field that the message names: `kubectl edit pgc CLUSTER`";
+    RuleFormUnknown => Notice, "a rule of `pgHba` has a form that pgherd takes for a plain name, such as a regular expression",
+        "list the names instead: `kubectl edit pgc CLUSTER`", "postgresql.md#who-may-connect";
+    RulesAwaitRestart => Notice, "the instances run an earlier pgherd, in which some rules of `pgHba` have no effect or leave the superuser out",
+        "check that the named rules admit all your clients, and then restart the instances: `kubectl pgherd restart CLUSTER`", "postgresql.md#who-may-connect";
+    ModuleNotLoaded => Notice, "a parameter has no effect, because its module is not loaded",
+        "add the module to `shared_preload_libraries`, or remove the parameter: `kubectl edit pgc CLUSTER`", "postgresql.md#parameters";
     AltNamesIgnored => Notice, "pgherd can't add `tls.altNames` to the certificate of `tls.secretRef`",
         "put the names into your certificate, and remove `tls.altNames`: `kubectl edit pgc CLUSTER`", "tls.md#use-your-own-certificate";
     CopyOverdue => NeedsYou, "the time of `keepFor` is over, but pgherd does not delete the copy",

@@ -70,6 +70,8 @@ pub struct Question {
 pub struct Preview {
     /// Why the operator would not work on this cluster, or on an object that names it.
     problems: Vec<String>,
+    /// Settings that are valid, but have no effect.
+    warnings: Vec<String>,
     /// The schedules, Backups and roles were judged too. The answer of 0.8.0 lacks this.
     has_judged_dependants: bool,
     /// What the operator creates, and the pods and claims that Kubernetes creates from that.
@@ -109,6 +111,7 @@ fn build_preview(question: &Question, settings: &Settings) -> Preview {
             let built = add_cluster(&mut preview.objects, &cluster, question, settings);
             preview.problems.extend(built.err().map(|error| error_chain(&*error)));
             preview.problems.extend(jobs::add_jobs(&mut preview.objects, &cluster, question, settings).err());
+            preview.warnings = cluster.list_warnings().into_iter().map(|warning| warning.message).collect();
             preview.changes = list_changes(&cluster, &question.pods);
         }
         Err(invalid) => preview.problems.extend(invalid.problems.iter().map(ToString::to_string)),

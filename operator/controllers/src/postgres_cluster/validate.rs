@@ -29,6 +29,7 @@ pub mod store;
 #[cfg(test)]
 mod tests;
 mod updates;
+mod warnings;
 
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use kube::{Resource, ResourceExt};

@@ -15,6 +15,7 @@ pub mod inherited;
 pub mod logical_slots;
 pub mod lsn;
 pub mod memory_guard;
+pub mod modules;
 pub mod outdated;
 pub mod page;
 pub mod parameters;

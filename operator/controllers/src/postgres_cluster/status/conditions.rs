@@ -22,6 +22,7 @@ mod revival;
 mod roles;
 mod scripts;
 mod slowness;
+mod spec_followed;
 mod stalled;
 mod standby;
 mod volumes;
@@ -33,7 +34,7 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::{
             FAILOVER_BLOCKED, INSTANCES_CURRENT, MONITORED, PRIMARY_AVAILABLE, READY, RECONCILING, REPLICAS_READY,
-            SPEC_FOLLOWED, STALLED, SUSPENDED,
+            STALLED, SUSPENDED,
         },
         postgres_cluster::MemberStatus,
     },
@@ -51,7 +52,7 @@ use self::{
     pooler::{find_awaited, pooler_available, pooler_secure},
     primary::primary_available,
     ready::{Parts, build_ready, find_unended, find_unready, find_unrouted},
-    replicas::{find_ignored_limit, replicas_ready},
+    replicas::replicas_ready,
     resources::resources_requested,
     roles::{find_pending, roles_current},
     scripts::{find_unrun, scripts_current},
@@ -179,9 +180,7 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         recovery_skipped(input),
         accessible(input),
         certificates_current(input),
-        of_problems(SPEC_FOLLOWED, &input.applied.warnings)
-            .or_else(|| find_ignored_limit(input))
-            .or_else(|| access::find_ignored_names(input)),
+        spec_followed::spec_followed(input),
         of_problems(MONITORED, &input.applied.monitoring),
     ];
     warnings.into_iter().flatten()

@@ -62,6 +62,9 @@ pub(super) async fn ask(
                 let message = format!("The operator would refuse this: {problem}");
                 report.add(Level::Obstacle, Topic::Operator, &message, "Correct the setting that the message names.");
             }
+            for warning in preview.items("warnings").iter().filter_map(Value::as_str) {
+                report.add(Level::Warning, Topic::Operator, warning, "Correct the setting that the message names.");
+            }
             if preview["hasJudgedDependants"] != true {
                 let (message, fix) =
                     ("The operator has not judged these objects.", "Upgrade it to version 0.9.0 or later.");

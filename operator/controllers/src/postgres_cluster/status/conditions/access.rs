@@ -1,9 +1,6 @@
 //! Whether clients can use what the cluster has: a primary serves, and yet a database can't be opened by anybody.
 
-use pgherd_crds::{
-    Reason,
-    v1alpha1::conditions::{ACCESSIBLE, SPEC_FOLLOWED},
-};
+use pgherd_crds::{Reason, v1alpha1::conditions::ACCESSIBLE};
 
 use super::{Draft, StatusInput, name_some};
 
@@ -63,14 +60,4 @@ fn find_refusal(input: &StatusInput<'_>) -> Option<Draft> {
     let message =
         format!("all connections of {} are taken (max_connections), so new clients are refused", name_some(&full));
     (!full.is_empty()).then(|| Draft::new(ACCESSIBLE, "False", Reason::ConnectionsTaken, message))
-}
-
-/// The condition `SpecFollowed` while `tls.altNames` has no certificate of pgherd's to go into.
-pub(super) fn find_ignored_names(input: &StatusInput<'_>) -> Option<Draft> {
-    let secret = input.cluster.tls_secret.as_ref().filter(|_| !input.cluster.alt_names.is_empty())?;
-    let message = format!(
-        "spec.tls.altNames has no effect beside spec.tls.secretRef: put the names into the certificate of the Secret {secret}, and remove \
-         altNames"
-    );
-    Some(Draft::new(SPEC_FOLLOWED, "False", Reason::AltNamesIgnored, message))
 }
