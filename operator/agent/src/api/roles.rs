@@ -87,7 +87,7 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
         match make_role(&session, &sessions, role).await {
             Ok(is_replaced) => {
                 replaced.extend(is_replaced.then(|| role.name.clone()));
-                problems.extend(warn_of_hash(role));
+                problems.extend(warn_of_password(role));
                 made.push(role);
             }
             Err(refusal) => problems.push(describe(&role.name, Lack::Login, &refusal)),
@@ -133,9 +133,14 @@ fn describe(role: &str, lacks: Lack, refusal: &Refusal) -> RoleProblem {
     }
 }
 
-/// Other operators store such a text as it is. Here it is the password, and applications that read the connection Secret depend on that.
-fn warn_of_hash(role: &WantedRole) -> Option<RoleProblem> {
+/// A hash or a byte order mark counts as part of the password, because applications that read the connection Secret depend on that.
+fn warn_of_password(role: &WantedRole) -> Option<RoleProblem> {
     let password = role.password.as_deref().or(role.first_password.as_deref())?;
+    if password.starts_with('\u{feff}') {
+        let message = "the password in its Secret begins with an invisible byte order mark, which is part of the password: save it as \
+            UTF-8 without that mark";
+        return Some(RoleProblem::new(&role.name, Lack::Nothing, message));
+    }
     let message = "the key password of its Secret holds a hash, and pgherd takes that text as the password: put the password itself there. \
         If you have only the hash, put any password there, declare passwordPolicy: External, and set the hash with ALTER ROLE … PASSWORD";
     is_hash(password).then(|| RoleProblem::new(&role.name, Lack::Nothing, message))

@@ -10,6 +10,7 @@ use pgherd_core::{
         roles::{OWN_ROLES, RoleAttributes, WantedRole, is_reserved_database, is_superuser, render_role, why_reserved},
         session_settings::settings_of_role,
     },
+    text_file::{UnusablePassword, decode_password},
 };
 use tokio_postgres::Row;
 
@@ -58,6 +59,8 @@ pub enum RolesError {
         #[source]
         source: io::Error,
     },
+    #[error("the key {key} of the application's Secret {fault}")]
+    Unusable { key: &'static str, fault: UnusablePassword },
     /// A role without a password could not log in.
     #[error("the application's Secret has a username and no password: add the key password")]
     NoPassword,
@@ -71,10 +74,13 @@ pub enum RolesError {
 
 /// Reads the Secret's files; none where there is no such Secret. Without the key `dbname` the database is called like the role.
 pub fn read_app_credentials(layout: &Layout, config: &InstanceConfig) -> Result<Option<AppCredentials>, RolesError> {
-    let read = |name: &str| {
+    let read = |name: &'static str| {
         let path = layout.app.join(name);
-        match fs::read_to_string(&path) {
-            Ok(text) => Ok(Some(text.trim_end_matches(['\n', '\r']).to_owned())),
+        match fs::read(&path) {
+            Ok(bytes) => match decode_password(&bytes) {
+                Ok(text) => Ok(Some(text.to_owned())),
+                Err(fault) => Err(RolesError::Unusable { key: name, fault }),
+            },
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(source) => Err(RolesError::Read { path, source }),
         }

@@ -6,6 +6,7 @@ mod certificates;
 use jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::api::PostParams;
+use pgherd_core::text_file::decode_password;
 use pgherd_crds::{
     Reason,
     names::{self, MANAGER, keys},
@@ -264,6 +265,10 @@ impl Secrets<'_> {
                  and dbname; add it, or delete the Secret and pgherd makes one"
             );
             ApplyProblem::new(Reason::AppSecretIncomplete, message)
+        });
+        let problem = problem.or_else(|| {
+            let fault = decode_password(data.get("password")?).err()?;
+            Some(ApplyProblem::new(Reason::AppSecretIncomplete, format!("the password in the Secret {name} {fault}")))
         });
         match problem {
             // Of a new cluster it is what the application's role is made from.

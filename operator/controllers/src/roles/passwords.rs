@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{ResourceExt, api::PostParams};
-use pgherd_core::postgres::{
-    connection::{Connection, render_connection},
-    roles::{Access, Lack},
+use pgherd_core::{
+    postgres::{
+        connection::{Connection, render_connection},
+        roles::{Access, Lack},
+    },
+    text_file::decode_password,
 };
 use pgherd_crds::{
     PostgresCluster, PostgresRole,
@@ -85,10 +88,7 @@ impl Secrets<'_> {
                 "the Secret {} exists but does not belong to this role: delete it, or name a Secret of yours in passwordSecretRef",
                 first.name
             ))),
-            Some(secret) => match read_key(&secret, PASSWORD).filter(|password| !password.is_empty()) {
-                Some(password) => Ok(Password::Known(password)),
-                None => random(),
-            },
+            Some(secret) => read_password(&first.name, &secret).map_or_else(random, Ok),
             None => random(),
         }
     }
@@ -241,13 +241,13 @@ pub(super) async fn is_app_role(
 
 /// The password in a user's Secret.
 fn judge(name: &str, secret: Option<&Secret>) -> Password {
-    let remedy = match (secret, secret.and_then(|secret| read_key(secret, PASSWORD))) {
-        (_, Some(password)) if password.contains(['\n', '\r']) => {
+    let remedy = match (secret, secret.and_then(|secret| read_password(name, secret))) {
+        (_, Some(Password::Known(password))) if password.contains(['\n', '\r']) => {
             return Password::Missing(format!(
                 "the password in the Secret {name} has a line break, which no client can send: remove it"
             ));
         }
-        (_, Some(password)) if !password.is_empty() => return Password::Known(password),
+        (_, Some(password)) => return password,
         (None, _) => "does not exist: create it with the key password",
         (Some(_), _) => "has no password: add the key password",
     };
@@ -256,6 +256,15 @@ fn judge(name: &str, secret: Option<&Secret>) -> Password {
         "the Secret {name}, which passwordSecretRef names, {remedy}. Until then a new role has no password and cannot log in; \
          one that has a password keeps it"
     ))
+}
+
+/// None if the key is missing or empty.
+fn read_password(name: &str, secret: &Secret) -> Option<Password> {
+    match decode_password(&secret.data.as_ref()?.get(PASSWORD)?.0) {
+        Ok("") => None,
+        Ok(password) => Some(Password::Known(password.to_owned())),
+        Err(fault) => Some(Password::Missing(format!("the password in the Secret {name} {fault}"))),
+    }
 }
 
 fn random() -> Result<Password, PasswordError> {

@@ -8,7 +8,7 @@ use pgherd_core::{
     },
 };
 
-use super::{Sessions, database::explain_other_owner, warn_of_hash};
+use super::{Sessions, database::explain_other_owner, warn_of_password};
 use crate::{
     postgres::{
         roles::{has_role, put_role, read_app_credentials, take_replaced},
@@ -71,7 +71,7 @@ pub(super) async fn find_app_problems(
         return Ok(Vec::new());
     };
     let (role, database) = (&app.username, &app.dbname);
-    let mut problems = Vec::from_iter(warn_of_hash(&app.role()));
+    let mut problems = Vec::from_iter(warn_of_password(&app.role()));
     for owner in session.query(OTHER_OWNER, &[role, database]).await? {
         let shut_out = async { sessions.open(database).await?.query(IS_SHUT_OUT, &[role]).await };
         let message = match shut_out.await {
