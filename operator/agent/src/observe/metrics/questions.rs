@@ -82,7 +82,8 @@ pub(super) const QUESTIONS: [Question; 15] = [
         name: "stat_activity",
         versions: EVERY,
         statement: "SELECT d.datname::text, s.state, coalesce(a.connections, 0)::float8, coalesce(a.longest, 0)::float8 FROM \
-            (SELECT oid, datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY oid LIMIT 100) d \
+            ((SELECT oid, datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY oid LIMIT 100) \
+                UNION SELECT datid, datname FROM pg_stat_activity WHERE backend_type = 'client backend' AND datname IS NOT NULL) d \
             CROSS JOIN (VALUES ('active'), ('idle'), ('idle in transaction'), ('idle in transaction (aborted)')) s(state) \
             LEFT JOIN (SELECT datid, state, count(*) AS connections, \
                 max(extract(epoch FROM clock_timestamp() - xact_start)) AS longest \
@@ -97,7 +98,7 @@ pub(super) const QUESTIONS: [Question; 15] = [
         name: "database_wraparound",
         versions: EVERY,
         statement: "SELECT datname::text, age(datfrozenxid)::float8, mxid_age(datminmxid)::float8 \
-            FROM pg_database WHERE datallowconn ORDER BY 2 DESC LIMIT 100",
+            FROM pg_database WHERE datallowconn ORDER BY greatest(age(datfrozenxid), mxid_age(datminmxid)) DESC LIMIT 100",
         labels: &["datname"],
         figures: &[
             Figure::gauge(
@@ -115,7 +116,7 @@ pub(super) const QUESTIONS: [Question; 15] = [
         versions: EVERY,
         statement: "SELECT slot_name::text, coalesce(database::text, ''), active::int::float8, \
             pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN coalesce(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) \
-                ELSE pg_current_wal_lsn() END, restart_lsn)::float8 FROM pg_replication_slots ORDER BY 1 LIMIT 200",
+                ELSE pg_current_wal_lsn() END, restart_lsn)::float8 FROM pg_replication_slots ORDER BY active, restart_lsn LIMIT 200",
         labels: &["slot_name", "database"],
         figures: &[
             Figure::gauge("pg_replication_slots_active", "1 while somebody reads from the slot"),
@@ -126,7 +127,7 @@ pub(super) const QUESTIONS: [Question; 15] = [
         name: "replication_slots_safe",
         versions: EVERY,
         statement: "SELECT slot_name::text, slot_type, safe_wal_size::float8, (wal_status = 'lost')::int::float8 \
-            FROM pg_replication_slots ORDER BY 1 LIMIT 200",
+            FROM pg_replication_slots ORDER BY 4 DESC NULLS LAST, 1 LIMIT 200",
         labels: &["slot_name", "slot_type"],
         figures: &[
             Figure::gauge(
@@ -178,7 +179,7 @@ mod tests {
     fn no_question_goes_through_all_of_thousands_of_databases() {
         for question in QUESTIONS.iter().filter(|question| question.statement.contains("FROM pg_database")) {
             let (statement, name) = (question.statement, question.name);
-            assert!(statement.contains("ORDER BY oid LIMIT 100) d") || statement.ends_with("LIMIT 100"), "{name}");
+            assert!(statement.contains("ORDER BY oid LIMIT 100)") || statement.ends_with("LIMIT 100"), "{name}");
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{questions::Question, text::Figure};
 
+/// Alerts add up the connections, so every database with a client is listed.
 pub(super) const DATABASES: Question = Question {
     name: "stat_database",
     versions: (0, u32::MAX),
@@ -9,7 +10,8 @@ pub(super) const DATABASES: Question = Question {
         blks_read::float8, blks_hit::float8, tup_returned::float8, tup_fetched::float8, tup_inserted::float8, tup_updated::float8, \
         tup_deleted::float8, conflicts::float8, temp_files::float8, temp_bytes::float8, deadlocks::float8, \
         blk_read_time, blk_write_time, extract(epoch FROM stats_reset)::float8 FROM \
-        (SELECT oid, datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY oid LIMIT 100) d \
+        ((SELECT oid, datname FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY oid LIMIT 100) \
+            UNION SELECT datid, datname FROM pg_stat_activity WHERE backend_type = 'client backend' AND datname IS NOT NULL) d \
         JOIN pg_stat_database s ON s.datid = d.oid",
     labels: &["datid", "datname"],
     figures: &[
