@@ -44,6 +44,8 @@ pub mod keys {
     pub const RESULT: &str = "pgherd.dev/result";
     /// Annotation on a PostgresCluster: `now` restarts all instances, one by one and the primary last. Removed likewise. On pods: when that was asked for.
     pub const RESTART: &str = "pgherd.dev/restart";
+    /// Annotation on a PostgresCluster: the last undos as JSON. The plugin writes it, and shows it in `history`.
+    pub const UNDOS: &str = "pgherd.dev/undos";
     /// Annotation on pods: the configuration that they are to read. A kubelet brings a changed ConfigMap at once to a pod that changes.
     pub const CONFIG: &str = "pgherd.dev/config";
     /// Annotation on pods: the images that the operator asked for, separated by commas. An admission policy may rewrite those in the spec.

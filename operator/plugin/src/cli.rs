@@ -96,7 +96,7 @@ pub(crate) enum Verb {
     /// Explain what is wrong with a cluster, and which command helps
     #[command(after_help = "Example:\n  kubectl pgherd explain shop")]
     Explain(Named),
-    /// List the last failovers, switchovers, restores and upgrades
+    /// List the last failovers, switchovers, restores, upgrades and undos
     #[command(after_help = "Example:\n  kubectl pgherd history shop")]
     History(Named),
     /// Check whether this Kubernetes would accept a cluster, and let it fail over

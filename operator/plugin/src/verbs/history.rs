@@ -1,6 +1,7 @@
-//! `history`: what the status remembers of changes of the primary, restores and upgrades.
+//! `history`: what the status remembers of changes of the primary, restores and upgrades, and the undos that the plugin has noted.
 
 use jiff::Timestamp;
+use pgherd_crds::names::keys;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -14,12 +15,12 @@ use crate::{
 };
 
 #[derive(Serialize)]
-struct Entry<'a> {
+struct Entry {
     at: Timestamp,
     kind: &'static str,
     message: String,
     /// The record as the status has it.
-    details: &'a Value,
+    details: Value,
 }
 
 pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
@@ -30,7 +31,7 @@ pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
     }
     if entries.is_empty() {
         return session
-            .say(&format!("The status of {name} has no failover, switchover, restore or upgrade."))
+            .say(&format!("{name} remembers no failover, switchover, restore, upgrade or undo."))
             .map(|()| DONE);
     }
     let mut rows = vec![["TIME", "KIND", "WHAT"].map(String::from).to_vec()];
@@ -40,13 +41,19 @@ pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
     terminal::print(&table(&rows, None).join("\n")).map(|()| DONE)
 }
 
+/// The newest comes first. An annotation that somebody has damaged counts as none.
+pub(super) fn list_undos(cluster: &Value) -> Vec<Value> {
+    let text = cluster.at("metadata.annotations")[keys::UNDOS].as_str();
+    text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
+
 /// The oldest comes first.
-fn list_entries(cluster: &Value) -> Vec<Entry<'_>> {
-    let of_failover = |details| {
+fn list_entries(cluster: &Value) -> Vec<Entry> {
+    let of_failover = |details: &Value| {
         let kind = if failovers::is_planned(cluster, details) { "switchover" } else { "failover" };
-        Some(Entry { at: details.time("at")?, kind, message: failovers::describe(details), details })
+        Some(Entry { at: details.time("at")?, kind, message: failovers::describe(details), details: details.clone() })
     };
-    let mut entries: Vec<Entry<'_>> = failovers::list_all(cluster).filter_map(of_failover).collect();
+    let mut entries: Vec<Entry> = failovers::list_all(cluster).filter_map(of_failover).collect();
     for (kind, path) in
         [("restore", "status.earlierRestore"), ("restore", "status.restore"), ("upgrade", "status.upgrade")]
     {
@@ -56,8 +63,16 @@ fn list_entries(cluster: &Value) -> Vec<Entry<'_>> {
             Some(id) => format!("in place, with the id {id}"),
             None => format!("from PostgreSQL {} to {}", details["from"], details["version"]),
         };
-        entries.push(Entry { at, kind, message: format!("{subject}: {}", details.text("phase")), details });
+        entries.push(Entry {
+            at,
+            kind,
+            message: format!("{subject}: {}", details.text("phase")),
+            details: details.clone(),
+        });
     }
+    entries.extend(list_undos(cluster).into_iter().rev().filter_map(|details| {
+        Some(Entry { at: details.time("at")?, kind: "undo", message: details.text("message").to_owned(), details })
+    }));
     entries.sort_by_key(|entry| entry.at);
     entries
 }

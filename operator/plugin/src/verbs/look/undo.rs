@@ -5,6 +5,7 @@
 //! `drops` brings back objects, and `rows` repairs tables that still exist. If that is impossible, because the database is gone or
 //! the names are in use again, `database` restores the whole database.
 
+mod announce;
 mod database;
 mod drops;
 mod migrations;
@@ -82,7 +83,13 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value, entry: 
             .note_unfinished("An undo happens either completely or not at all. You can repeat the command.".to_owned());
         wait::limit(session, undo.apply(&rescue)).await
     };
-    report::finish(session, call, &accident, &undo, &outcome.map_err(explain)?)
+    let outcome = outcome.map_err(explain)?;
+    if !call.dry_run {
+        let extent = if outcome.left.is_empty() { "undone" } else { "partly undone" };
+        let what = format!("{} was {extent} in the database {}", undo.id, undo.database());
+        announce::announce(session, &cluster, "Undone", &what, &outcome.tables).await;
+    }
+    report::finish(session, call, &accident, &undo, &outcome)
 }
 
 fn explain_failure(session: &Session, call: &Look, error: Error) -> Error {

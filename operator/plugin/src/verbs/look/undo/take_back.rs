@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     PREFIX,
+    announce::announce,
     record::{Record, RecordedUndo},
     report::describe_tables,
     rows::{FOR_CLUSTER, put_back, require_foreign_keys},
@@ -54,6 +55,8 @@ pub(crate) async fn run(session: &Session, call: &Look, cluster: &Value, id: Ent
         true => (DONE, "TakenBack", "taken back"),
         false => (PARTLY_UNDONE, "PartlyTakenBack", "partly taken back"),
     };
+    let what = format!("the undo of {id} was {extent} in the database {database}");
+    announce(session, cluster, "UndoTakenBack", &what, &tables).await;
     if session.wants_json {
         let tables: Value = tables.iter().map(|(table, counts)| counts.summarize(table)).collect();
         let summary =
