@@ -1,18 +1,9 @@
-//! Reads the table of contents of a dump in pg_dump's custom format (`pg_backup_archiver.c`). Pure.
-//!
-//! A dump in plain SQL would not do. Only comments say there where an object begins and who owns it, and the body of a user's
-//! function can imitate these comments.
+//! The objects of a dump, with what the catalogs say about them. Pure.
 
-use std::ops::RangeInclusive;
-
+use pgherd_core::postgres::dump_contents::{DumpEntry, DumpError, parse_contents};
 use serde::Deserialize;
 
 use crate::error::{Error, Result};
-
-/// The minor versions of format 1 that PostgreSQL 15 and later write.
-const VERSIONS: RangeInclusive<u8> = 14..=16;
-/// `SECTION_POST_DATA`.
-const AFTER_ROWS: i64 = 4;
 
 /// One object, or one attribute of an object.
 #[derive(Clone, Debug, Default)]
@@ -102,72 +93,32 @@ impl Entry {
 /// The entries in an order in which they can be created.
 pub(super) fn parse(dump: &[u8]) -> Result<Vec<Entry>> {
     let damaged = || Error::Failed("The output of pg_dump is damaged or incomplete.".to_owned());
-    // The header has the version in three parts, the sizes of a number and of an offset, and the kind of the format.
-    let Some(&[major, minor, _, 4, offset_bytes, 1, ref rest @ ..]) = dump.strip_prefix(b"PGDMP") else {
-        return Err(damaged());
-    };
-    if major != 1 || !VERSIONS.contains(&minor) {
-        return Err(Error::Refused(format!(
+    match parse_contents(dump) {
+        Ok(entries) => entries.into_iter().map(|entry| decode(entry).ok_or_else(damaged)).collect(),
+        Err(DumpError::Damaged) => Err(damaged()),
+        Err(DumpError::Format(major, minor)) => Err(Error::Refused(format!(
             "this plugin can't read format {major}.{minor} of pg_dump. Upgrade the plugin."
-        )));
+        ))),
     }
-    Reader { rest, minor, offset_bytes }.read_contents().ok_or_else(damaged)
 }
 
-struct Reader<'a> {
-    rest: &'a [u8],
-    minor: u8,
-    offset_bytes: u8,
-}
-
-impl Reader<'_> {
-    fn read_contents(&mut self) -> Option<Vec<Entry>> {
-        let _compression = self.take(if self.minor >= 15 { 1 } else { 5 })?;
-        let _time = self.take(7 * 5)?;
-        let (_database, _server_version, _dump_version) = (self.read_text()?, self.read_text()?, self.read_text()?);
-        (0..self.read_number()?).map(|_| self.read_entry()).collect()
-    }
-
-    fn read_entry(&mut self) -> Option<Entry> {
-        let mut entry = Entry { id: self.read_number()?, ..Entry::default() };
-        let _has_rows = self.read_number()?;
-        (entry.catalog, entry.oid) = (self.read_text()?.parse().ok()?, self.read_text()?.parse().ok()?);
-        (entry.name, entry.kind) = (self.read_text()?, self.read_text()?);
-        entry.comes_after_rows = self.read_number()? == AFTER_ROWS;
-        entry.definition = self.read_text()?;
-        let (_drop_statement, _copy_statement) = (self.read_text()?, self.read_text()?);
-        (entry.schema, entry.tablespace, entry.access_method) =
-            (self.read_text()?, self.read_text()?, self.read_text()?);
-        if self.minor >= 16 {
-            let _relation_kind = self.read_number()?;
-        }
-        entry.owner = self.read_text()?;
-        let _has_oids = self.read_text()?;
-        loop {
-            match self.read_text()?.as_str() {
-                "" => break,
-                id => entry.dependencies.push(id.parse().ok()?),
-            }
-        }
-        let _place_of_rows = self.take(1 + usize::from(self.offset_bytes))?;
-        Some(entry)
-    }
-
-    /// A missing text has the length -1, and is read as an empty one.
-    fn read_text(&mut self) -> Option<String> {
-        let length = usize::try_from(self.read_number()?).unwrap_or_default();
-        String::from_utf8(self.take(length)?.to_vec()).ok()
-    }
-
-    fn read_number(&mut self) -> Option<i64> {
-        let (&sign, bytes) = self.take(5)?.split_first()?;
-        let amount = i64::from(u32::from_le_bytes(bytes.try_into().ok()?));
-        Some(if sign == 0 { amount } else { -amount })
-    }
-
-    fn take(&mut self, bytes: usize) -> Option<&[u8]> {
-        self.rest.split_off(..bytes)
-    }
+fn decode(entry: DumpEntry<'_>) -> Option<Entry> {
+    let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
+    Some(Entry {
+        id: entry.id,
+        catalog: entry.catalog,
+        oid: entry.oid,
+        kind: entry.kind.to_owned(),
+        schema: text(entry.schema)?,
+        name: text(entry.name)?,
+        owner: text(entry.owner)?,
+        definition: text(entry.definition)?,
+        tablespace: text(entry.tablespace)?,
+        access_method: text(entry.access_method)?,
+        comes_after_rows: entry.comes_after_rows,
+        dependencies: entry.dependencies,
+        facts: Facts::default(),
+    })
 }
 
 #[cfg(test)]

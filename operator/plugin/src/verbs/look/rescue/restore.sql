@@ -1,5 +1,22 @@
 -- The functions with which restore.rs creates objects and fills new tables. A `source` is a table as tables.sql describes it.
 
+-- Runs a statement as the owner of `target`, who may also use the scratch tables for that.
+CREATE FUNCTION pgherd_rescue.run_on(
+  target regclass, scratch text, sql text, has_value bool DEFAULT false, detours pgherd_rescue.detour[] DEFAULT '{}'
+) RETURNS jsonb LANGUAGE sql AS $$
+  SELECT pgherd_rescue.run_as(owner, sql, detours || pgherd_rescue.lend_table(owner, target, '{SELECT, INSERT, UPDATE, DELETE}') || (
+    format('GRANT SELECT, INSERT ON %s TO %s', scratch, owner), format('REVOKE SELECT, INSERT ON %s FROM %s', scratch, owner)
+  )::pgherd_rescue.detour, has_value)
+  FROM (SELECT relowner::regrole FROM pg_class WHERE oid = target) found (owner)
+$$;
+
+-- Creates a temporary table that only the superuser may use.
+CREATE PROCEDURE pgherd_rescue.create_scratch(name text, columns text) LANGUAGE plpgsql AS $$
+BEGIN
+  EXECUTE format('CREATE TABLE %s (%s) ON COMMIT DROP', name, columns);
+  CALL pgherd_rescue.reset_privileges('TABLE', name);
+END $$;
+
 -- Fills the pattern with the name and the type of each column that is not generated.
 CREATE FUNCTION pgherd_rescue.list_columns(source jsonb, pattern text) RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(format(pattern, c ->> 'name', c ->> 'type'), ', ' ORDER BY c -> 'number')

@@ -2,6 +2,10 @@
 
 use std::{io, process::Stdio};
 
+use pgherd_core::postgres::{
+    sandbox,
+    session_settings::{PORTABLE_VALUES, render_statements},
+};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::json;
 use tokio::{
@@ -27,7 +31,10 @@ impl Transaction {
         let mut psql = server.start(&program, Some(Stdio::piped()))?;
         let output = psql.stdout.take().ok_or_else(|| failed_to_run(io::ErrorKind::BrokenPipe.into()))?;
         let mut transaction = Self { server: server.name().to_owned(), psql, output: BufReader::new(output) };
-        transaction.execute(concat!(include_str!("sandbox.sql"), include_str!("restore.sql"))).await?;
+        let values = render_statements(&PORTABLE_VALUES);
+        transaction
+            .execute(&[include_str!("begin.sql"), &values, sandbox::OPEN, include_str!("restore.sql")].concat())
+            .await?;
         Ok(transaction)
     }
 
@@ -53,7 +60,7 @@ impl Transaction {
     }
 
     pub(crate) async fn commit(mut self) -> Result<()> {
-        self.execute("DROP SCHEMA pgherd_rescue CASCADE").await?;
+        self.execute(sandbox::CLOSE).await?;
         self.execute("COMMIT").await.map_err(|error| Error::UnknownOutcome(Box::new(error)))?;
         self.psql.wait().await.map(drop).map_err(failed_to_run)
     }

@@ -1,28 +1,17 @@
--- Begins the transaction of a rescue, and defines run_as, which runs a statement with the rights of an object's owner.
+-- Defines run_as, which runs a statement with the rights of an object's owner.
 --
 -- The session is the superuser's, because one transaction must restore the objects of several owners. But even a SELECT on a user's
 -- table can call the users' functions, and these could leave a SET ROLE again, or defer work to the commit. PostgreSQL prevents both
 -- in a "security-restricted operation". SQL can't ask for one, but ANALYZE evaluates the expression of an index in one, as the table's
 -- owner. So each role gets a table with one row, whose index expression executes the statement.
-BEGIN ISOLATION LEVEL READ COMMITTED;
--- Ordinary triggers, rules and event triggers don't fire.
-SET session_replication_role = replica;
-SET CONSTRAINTS ALL IMMEDIATE;
-SET search_path = pg_catalog, pg_temp;
-SET check_function_bodies = off;
-SET default_table_access_method = heap;
--- A policy raises an error instead of hiding rows.
-SET row_security = off;
-SET idle_in_transaction_session_timeout = 0;
-SELECT format('SET %I = 0', name) FROM pg_settings WHERE name = 'transaction_timeout' \gexec
 
--- Both servers must write and read values in the same way.
-SET DateStyle = ISO;
-SET IntervalStyle = postgres;
-SET extra_float_digits = 3;
-SET lc_monetary = 'C';
-SET xmloption = content;
-SET array_nulls = on;
+-- A user's schema with the same name gets another name until the sandbox is dropped.
+DO $$ BEGIN
+  PERFORM set_config('pgherd.renamed_schema', 'pgherd_' || replace(gen_random_uuid()::text, '-', ''), true);
+  IF to_regnamespace('pgherd_rescue') IS NOT NULL THEN
+    EXECUTE format('ALTER SCHEMA pgherd_rescue RENAME TO %I', current_setting('pgherd.renamed_schema'));
+  END IF;
+END $$;
 
 -- No other session ever sees this schema, because it is dropped before the commit. A second rescue in this database waits here.
 CREATE SCHEMA pgherd_rescue;
@@ -49,7 +38,7 @@ BEGIN
   EXECUTE format('GRANT ALL ON %s %s TO %s%s', kind, name, CASE WHEN kind IN ('ROUTINE', 'TYPE') THEN 'PUBLIC, ' END, owner);
 END $$;
 
-CREATE UNLOGGED TABLE pgherd_rescue.task (statement text, is_query bool, result jsonb);
+CREATE UNLOGGED TABLE pgherd_rescue.task (statement text, is_query bool, result jsonb) USING heap;
 INSERT INTO pgherd_rescue.task DEFAULT VALUES;
 
 CREATE FUNCTION pgherd_rescue.execute_task() RETURNS bool LANGUAGE plpgsql AS $$
@@ -86,9 +75,14 @@ DECLARE
   is_superuser bool := (SELECT rolsuper FROM pg_roles WHERE oid = role);
   answer jsonb;
 BEGIN
+  -- Nothing removes the old versions of the row during the transaction, and each statement would read them all.
+  IF pg_relation_size('pgherd_rescue.task') > 262144 THEN
+    TRUNCATE pgherd_rescue.task;
+    INSERT INTO pgherd_rescue.task DEFAULT VALUES;
+  END IF;
   IF NOT is_superuser AND to_regclass(sandbox) IS NULL THEN
     UPDATE pgherd_rescue.task SET statement = NULL, is_query = false;
-    EXECUTE format('CREATE UNLOGGED TABLE %1$s AS SELECT true AS one; CREATE INDEX ON %1$s (pgherd_rescue.enter(one));
+    EXECUTE format('CREATE UNLOGGED TABLE %1$s USING heap AS SELECT true AS one; CREATE INDEX ON %1$s (pgherd_rescue.enter(one));
       ALTER TABLE %1$s OWNER TO %2$s', sandbox, role);
     CALL pgherd_rescue.reset_privileges('TABLE', sandbox);
   END IF;
@@ -128,20 +122,3 @@ CREATE FUNCTION pgherd_rescue.lend_table(role regrole, target regclass, privileg
   )
   FROM pg_class WHERE oid = target
 $$;
-
--- Runs a statement as the owner of `target`, who may also use the scratch tables for that.
-CREATE FUNCTION pgherd_rescue.run_on(
-  target regclass, scratch text, sql text, has_value bool DEFAULT false, detours pgherd_rescue.detour[] DEFAULT '{}'
-) RETURNS jsonb LANGUAGE sql AS $$
-  SELECT pgherd_rescue.run_as(owner, sql, detours || pgherd_rescue.lend_table(owner, target, '{SELECT, INSERT, UPDATE, DELETE}') || (
-    format('GRANT SELECT, INSERT ON %s TO %s', scratch, owner), format('REVOKE SELECT, INSERT ON %s FROM %s', scratch, owner)
-  )::pgherd_rescue.detour, has_value)
-  FROM (SELECT relowner::regrole FROM pg_class WHERE oid = target) found (owner)
-$$;
-
--- Creates a temporary table that only the superuser may use.
-CREATE PROCEDURE pgherd_rescue.create_scratch(name text, columns text) LANGUAGE plpgsql AS $$
-BEGIN
-  EXECUTE format('CREATE TABLE %s (%s) ON COMMIT DROP', name, columns);
-  CALL pgherd_rescue.reset_privileges('TABLE', name);
-END $$;
