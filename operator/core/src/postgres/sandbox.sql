@@ -25,7 +25,13 @@ DECLARE
 BEGIN
   CASE kind
     WHEN 'SCHEMA' THEN SELECT nspacl, nspowner INTO privileges, owner FROM pg_namespace WHERE oid = name::regnamespace;
-    WHEN 'ROUTINE' THEN SELECT proacl, proowner INTO privileges, owner FROM pg_proc WHERE oid = name::regprocedure;
+    WHEN 'ROUTINE' THEN
+      BEGIN
+        SELECT proacl, proowner INTO privileges, owner FROM pg_proc WHERE oid = name::regprocedure;
+      EXCEPTION WHEN undefined_object THEN
+        -- The functions of a base type are created while that type is only a shell, which the cast refuses.
+        SELECT proacl, proowner INTO privileges, owner FROM pg_proc WHERE (pg_identify_object(tableoid, oid, 0)).identity = name;
+      END;
     WHEN 'TYPE' THEN SELECT typacl, typowner INTO privileges, owner FROM pg_type WHERE oid = name::regtype;
     ELSE SELECT relacl, relowner INTO privileges, owner FROM pg_class WHERE oid = name::regclass;
   END CASE;

@@ -3,7 +3,7 @@
 //!
 //! 1. `catalog` reads the objects of both sides. Their definitions are those that pg_dump writes into its `archive`.
 //! 2. `selection` decides which of them to create.
-//! 3. `restore` creates them, each with the rights of its owner (`sandbox.sql`), and `transfer` moves the rows.
+//! 3. `restore` creates them, each with the rights of its owner ([`pgherd_core::postgres::sandbox`]), and `transfer` moves the rows.
 
 pub(super) mod archive;
 pub(super) mod catalog;

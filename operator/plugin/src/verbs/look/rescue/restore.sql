@@ -52,8 +52,13 @@ END $$;
 CREATE FUNCTION pgherd_rescue.fill(source jsonb, OUT rows bigint) LANGUAGE plpgsql AS $$
 DECLARE
   target regclass := source ->> 'name';
+  -- The function of a check may call another one without its schema. The sandbox resets the setting, and a superuser does not get it.
+  path text := (
+    SELECT format('SET search_path = pg_catalog, %s, public, pg_temp;', relnamespace::regnamespace)
+    FROM pg_class c JOIN pg_roles r ON r.oid = relowner WHERE c.oid = target AND NOT rolsuper
+  );
 BEGIN
-  rows := pgherd_rescue.run_on(target, pgherd_rescue.name_stage(source), pgherd_rescue.build_insert(source));
+  rows := pgherd_rescue.run_on(target, pgherd_rescue.name_stage(source), concat(path, pgherd_rescue.build_insert(source)));
   EXECUTE format('ANALYZE %s', target);
 END $$;
 
@@ -126,6 +131,10 @@ CREATE FUNCTION pgherd_rescue.read_sequence(sequence jsonb, OUT state jsonb) LAN
 BEGIN
   EXECUTE format($q$SELECT $1 || jsonb_build_object('value', last_value, 'isCalled', is_called) FROM %s$q$, sequence ->> 'name')
   INTO state USING sequence;
+  -- A recovery can leave an unlogged sequence without its row. Such a sequence begins again.
+  state := coalesce(state, sequence || (
+    SELECT jsonb_build_object('value', seqstart, 'isCalled', false) FROM pg_sequence WHERE seqrelid = (sequence ->> 'name')::regclass
+  ));
 END $$;
 
 CREATE FUNCTION pgherd_rescue.set_sequence(state jsonb) RETURNS bigint
