@@ -151,6 +151,30 @@ fn versioned(folder: &Path, prefix: &str) -> Vec<PathBuf> {
     found.into_iter().map(|(_, path)| path).collect()
 }
 
+/// The errors in a log of a server, of pg_dump or of pg_restore, with their details and hints. Statements are left out, because they
+/// can hold passwords.
+pub(crate) fn list_errors(log: &str) -> Vec<String> {
+    let (mut errors, mut follows_error) = (Vec::new(), false);
+    for line in log.lines() {
+        let find = |words: &[&str]| line.get(words.iter().find_map(|word| line.find(word))?..);
+        let error = find(&["ERROR:", "FATAL:", "PANIC:", "from TOC entry"]);
+        follows_error = error.is_some() || (follows_error && find(&["LOG:", "WARNING:"]).is_none());
+        match (error, find(&["DETAIL:", "HINT:"]).filter(|_| follows_error), errors.last_mut()) {
+            (Some(error), ..) => errors.push(error.to_owned()),
+            (None, Some(more), Some(last)) => *last = format!("{last} {more}"),
+            _ => {}
+        }
+    }
+    errors
+}
+
+/// Why pg_dump, pg_restore or psql has failed.
+pub(crate) fn describe_errors(output: &Output) -> String {
+    let printed = String::from_utf8_lossy(&output.stderr);
+    let errors = list_errors(&printed).join("\n");
+    last_words(if errors.is_empty() { printed.split("Command was:").next().unwrap_or_default() } else { &errors })
+}
+
 /// The last lines of a program's output, short enough for a status.
 pub(super) fn last_words(output: &str) -> String {
     let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();

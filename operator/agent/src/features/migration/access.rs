@@ -12,7 +12,11 @@ use std::{
 use pgherd_backup::replication::tls::{PostgresTls, TlsError};
 use pgherd_core::{
     agent_api::ServerAccess,
-    postgres::{connection::escape_pgpass, quote::render_conninfo, session_settings::Login},
+    postgres::{
+        connection::escape_pgpass,
+        quote::render_conninfo,
+        session_settings::{Login, NO_TRIGGERS, Setting},
+    },
 };
 use pgherd_protocol::trust::trust_intermediates;
 use tokio_postgres::{
@@ -21,12 +25,16 @@ use tokio_postgres::{
 };
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use super::{MigrationError, side::one};
 use crate::{
     network::tls::write_private,
     postgres::sql::{Session, SqlError},
 };
 
 const CONNECT: Duration = Duration::from_secs(10);
+/// A policy must fail a copy, instead of hiding rows from it. The other three are those that a subscriber would choose itself.
+const FOR_COPIES: [Setting; 4] =
+    [("row_security", "off"), ("DateStyle", "ISO"), ("IntervalStyle", "postgres"), ("extra_float_digits", "3")];
 
 /// Why a server can't be reached as it was said.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +60,7 @@ pub(super) struct Access {
     config: Config,
     tls: Option<MakeRustlsConnect>,
     folder: PathBuf,
+    login: Login,
 }
 
 impl Access {
@@ -67,17 +76,29 @@ impl Access {
                 return Err(AccessError::Lacks(what));
             }
         }
-        config.application_name("pgherd").options(Login::Ordinary.render_options(&[])).connect_timeout(CONNECT);
+        config.application_name("pgherd").connect_timeout(CONNECT);
         config.ssl_mode(if is_plain { SslMode::Disable } else { SslMode::Require });
         let ca = access.ca.as_deref().filter(|_| !is_plain);
         if ca.is_none() && !is_plain {
             return Err(AccessError::NoAuthority);
         }
-        let mut own = Self { config, tls: None, folder: folder.to_owned() };
+        let mut own = Self { config, tls: None, folder: folder.to_owned(), login: Login::Superuser { major: None } };
         own.write_files(ca)?;
         if ca.is_some() {
             let trusted = PostgresTls { ca_file: own.ca(), cert_file: None, key_file: None };
             own.tls = Some(MakeRustlsConnect::new(Arc::unwrap_or_clone(trusted.client_config()?)));
+        }
+        Ok(own)
+    }
+
+    /// The same, and asks the server which settings the login may have.
+    pub(super) async fn open(access: &ServerAccess, folder: &Path) -> Result<Self, MigrationError> {
+        let mut own = Self { login: Login::Ordinary, ..Self::new(access, folder)? };
+        let query =
+            "SELECT current_setting('is_superuser')::bool, (current_setting('server_version_num')::int4 / 10000)::oid";
+        let row = one(&own.connect("postgres", CONNECT).await?, query, &[]).await?;
+        if row.get(0) {
+            own.login = Login::Superuser { major: Some(row.get(1)) };
         }
         Ok(own)
     }
@@ -109,7 +130,11 @@ impl Access {
     /// A session in a database, of which every statement may take so long.
     pub(super) async fn connect(&self, database: &str, time_limit: Duration) -> Result<Session, SqlError> {
         let mut config = self.config.clone();
-        config.dbname(database);
+        config.dbname(database).options(self.login.render_options(if self.login == Login::Ordinary {
+            &[]
+        } else {
+            &[NO_TRIGGERS]
+        }));
         match &self.tls {
             Some(tls) => Session::open(&config, tls.clone(), time_limit).await,
             None => Session::open(&config, NoTls, time_limit).await,
@@ -140,12 +165,14 @@ impl Access {
         });
         let hosts = hosts.collect::<Vec<_>>().join(",");
         let ports = self.config.get_ports().iter().map(u16::to_string).collect::<Vec<_>>().join(",");
+        let options = self.login.render_options(&FOR_COPIES);
         let mut pairs = vec![
             ("host", hosts.as_str()),
             ("port", if ports.is_empty() { "5432" } else { &ports }),
             ("user", self.config.get_user().unwrap_or_default()),
             ("dbname", database),
             ("connect_timeout", "10"),
+            ("options", &options),
         ];
         if self.config.get_target_session_attrs() == TargetSessionAttrs::ReadWrite {
             pairs.push(("target_session_attrs", "read-write"));

@@ -1,15 +1,9 @@
 //! How a database comes over first: its schema by pg_dump, of this version, and rows by PostgreSQL's own logical replication, which goes on where it was
 //! cut off.
 
-use std::{
-    ffi::OsStr,
-    fs,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::time::Duration;
 
-use pgherd_backup::replication::settings::observe_superuser;
-use pgherd_core::postgres::quote::{quote_identifier, render_conninfo};
+use pgherd_core::postgres::quote::quote_identifier;
 use tokio_postgres::error::SqlState;
 
 use super::{
@@ -17,15 +11,12 @@ use super::{
     access::Access,
     database::{create, drop_next, refuse_tables, replace_empty},
     properties::{Declared, Properties},
+    schema::copy_schema,
     side::{has_subscription, observe_layout, one, subscribe},
-    statements::{CLEAR, NAME, PREPARE, publish, without_identity},
+    statements::{CLEAR, PREPARE, publish, without_identity},
 };
 use crate::{
-    base::causes::describe_chain,
-    postgres::{
-        binaries::Binaries,
-        sql::{Session, SqlError},
-    },
+    postgres::sql::{Session, SqlError},
     state::agent::Agent,
 };
 
@@ -55,7 +46,7 @@ pub(super) async fn copy(
     let ours = Session::connect_own(&agent.layout, database, TIMEOUT).await?;
     if !is_prepared(&ours).await? {
         Properties::observe(&theirs, &admin, &[database]).await?.copy(&admin, declared).await?;
-        Dump::take(source, database, &agent.layout.run.join(NAME)).await?.restore(agent, &ours, database).await?;
+        copy_schema(&agent.layout, source, &theirs, database).await?;
         publish_all(&ours).await?;
     }
     subscribe(&ours, &theirs, &source.conninfo_here(database), true).await
@@ -167,49 +158,4 @@ async fn publish_all(session: &Session) -> Result<(), MigrationError> {
     session.execute(PREPARE).await?;
     let publish: String = one(session, &publish(), &[]).await?.get(0);
     Ok(session.execute(&publish).await?)
-}
-
-/// The schema of a database, in a file.
-struct Dump {
-    binaries: Binaries,
-    path: PathBuf,
-    list: String,
-}
-
-impl Dump {
-    async fn take(source: &Access, database: &str, folder: &Path) -> Result<Self, MigrationError> {
-        let binaries = Binaries::observe()?;
-        let path = folder.join("schema.dump");
-        let (from, to) = (format!("--dbname={}", source.conninfo_here(database)), format!("--file={}", path.display()));
-        let leave_out = format!("--exclude-schema={NAME}");
-        let arguments =
-            ["--format=custom", "--schema-only", "--no-publications", "--no-subscriptions", &leave_out, &from, &to];
-        binaries.run("pg_dump", &arguments.map(OsStr::new), &[]).await?;
-        let list = binaries.run("pg_restore", &[OsStr::new("--list"), path.as_os_str()], &[]).await?;
-        Ok(Self { binaries, path, list })
-    }
-
-    /// All or nothing.
-    async fn restore(&self, agent: &Agent, ours: &Session, database: &str) -> Result<(), MigrationError> {
-        let list = self.path.with_extension("list");
-        // A declared role may have made its schemas here already.
-        let schemas = "SELECT format(' SCHEMA - %s %s', nspname, pg_get_userbyid(nspowner)) FROM pg_namespace WHERE nspname <> 'public'";
-        let schemas: Vec<String> = ours.query(schemas, &[]).await?.iter().map(|row| row.get(0)).collect();
-        // The guard belongs to the other server.
-        let is_wanted = |line: &str| !line.contains(NAME) && !schemas.iter().any(|schema| line.ends_with(schema));
-        let wanted: Vec<&str> = self.list.lines().filter(|line| !line.starts_with(';') && is_wanted(line)).collect();
-        fs::write(&list, wanted.join("\n") + "\n").map_err(|error| MigrationError::Waits(describe_chain(&error)))?;
-        let layout = &agent.layout;
-        let (host, port) =
-            (format!("--host={}", layout.socket_dir.display()), format!("--port={}", layout.postgres_port));
-        // The settings of the database are there already, and must not change or refuse its schema.
-        let options = observe_superuser(&layout.socket_dir, layout.postgres_port).render_options(&[]);
-        let to = render_conninfo(&[("dbname", database), ("application_name", "pgherd"), ("options", &options)]);
-        let (list, to, path) =
-            (format!("--use-list={}", list.display()), format!("--dbname={to}"), self.path.display().to_string());
-        let arguments =
-            ["--single-transaction", "--no-password", "--username=postgres", &host, &port, &list, &to, &path];
-        self.binaries.run("pg_restore", &arguments.map(OsStr::new), &[]).await?;
-        Ok(())
-    }
 }

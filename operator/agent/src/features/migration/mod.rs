@@ -12,12 +12,16 @@ mod differences;
 mod end;
 mod hand_over;
 mod properties;
+mod schema;
 mod side;
 mod statements;
 
-use std::{sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
-use pgherd_core::agent_api::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest};
+use pgherd_core::{
+    agent_api::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest},
+    postgres::dump_contents::DumpError,
+};
 
 pub(crate) use self::end::clear_restored;
 use self::{
@@ -60,6 +64,12 @@ pub enum MigrationError {
     Sql(#[from] SqlError),
     #[error(transparent)]
     Program(#[from] ProgramError),
+    #[error(transparent)]
+    Dump(#[from] DumpError),
+    #[error("failed to read or write a file of the migration")]
+    File(#[from] io::Error),
+    #[error("failed to read JSON")]
+    Json(#[from] serde_json::Error),
 }
 
 /// Brings both servers nearer to what is wanted. One call at a time does so, and to its end, whether the caller waits or not.
@@ -83,7 +93,7 @@ async fn advance(agent: &Agent, request: &MigrationRequest) -> Result<MigrationR
     if request.goal == MigrationGoal::Apart && request.source.uri.is_empty() {
         return end::end(agent, None).await;
     }
-    let source = Access::new(&request.source, &folder.join("source"))?;
+    let source = Access::open(&request.source, &folder.join("source")).await?;
     if request.goal == MigrationGoal::Apart {
         return end::end(agent, Some(&source)).await;
     }
