@@ -48,4 +48,5 @@ pub mod streaming;
 pub mod upstream;
 mod upstream_session;
 pub(crate) mod verifier;
+pub(crate) mod views;
 mod wal_limits;

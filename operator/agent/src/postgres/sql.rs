@@ -79,6 +79,11 @@ impl SqlError {
         (!passes).then(|| said.message())
     }
 
+    /// PostgreSQL's message if it has answered the statement with any error. None for a session that is lost.
+    pub(crate) fn answer(&self) -> Option<&str> {
+        if let Self::Statement { source, .. } = self { source.as_db_error().map(DbError::message) } else { None }
+    }
+
     /// Every connection is taken, even those for superusers.
     pub(crate) fn is_full(&self) -> bool {
         self.find_login_error()

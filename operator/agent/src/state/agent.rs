@@ -22,12 +22,12 @@ use tokio::{
     sync::{Notify, watch},
     time::Instant,
 };
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use crate::{
     base::{clock::Boottime, identity::Identity, inquiry::Inquiry, layout::Layout, status_board::Board},
     lease::holding::Lease,
-    postgres::probe::Sample,
+    postgres::{probe::Sample, sql::SqlError},
     state::{
         archive::{Archive, intake::ArchiveRemainder, tails::TailStorage},
         script_runner::ScriptRunner,
@@ -41,6 +41,9 @@ use crate::{
 
 const HURRY_MS: u64 = 15_000;
 const HURRIED_PAUSE: Duration = Duration::from_millis(100);
+
+/// What a migration does between two calls of the operator.
+pub type MigrationWork = AbortOnDropHandle<Result<(), SqlError>>;
 
 /// The WAL archive as a witness of what a member lacks. The real one is in the step `catch_up`, and the simulation has its own.
 #[async_trait]
@@ -84,7 +87,7 @@ pub struct Agent {
     /// The folders of [`crate::volume::orphans`] that have to stay. To find that out again would read their WAL at every turn.
     pub kept_orphans: tokio::sync::Mutex<BTreeSet<PathBuf>>,
     /// Held while databases move between this and another server.
-    pub migrating: tokio::sync::Mutex<()>,
+    pub migrating: tokio::sync::Mutex<Option<MigrationWork>>,
     /// What an instance of a standby cluster knows of the source's archive.
     pub source_watch: tokio::sync::Mutex<SourceWatch>,
     pub warming: WarmingState,
@@ -133,7 +136,7 @@ impl Agent {
             scripts: ScriptRunner::default(),
             upgrade_failure: tokio::sync::Mutex::default(),
             kept_orphans: tokio::sync::Mutex::default(),
-            migrating: tokio::sync::Mutex::new(()),
+            migrating: tokio::sync::Mutex::new(None),
             source_watch: tokio::sync::Mutex::default(),
             warming: WarmingState::default(),
             wake: Notify::new(),

@@ -1,64 +1,80 @@
 //! How a database comes over first: its schema by pg_dump, of this version, and rows by PostgreSQL's own logical replication, which goes on where it was
 //! cut off.
 
-use std::time::Duration;
-
 use pgherd_core::postgres::quote::quote_identifier;
-use tokio_postgres::error::SqlState;
 
 use super::{
-    MigrationError,
+    COPY_TIMEOUT, MigrationError,
     access::Access,
-    database::{create, drop_next, refuse_tables, replace_empty},
+    connect_here,
+    database::{create, drop_next, exists, replace_empty},
+    objects::{self, Stage, observe_stage},
+    obstacles::refuse_obstacles,
     properties::{Declared, Properties},
     schema::copy_schema,
-    side::{has_subscription, observe_layout, one, subscribe},
-    statements::{CLEAR, PREPARE, publish, without_identity},
+    side::{has_subscription, one, subscribe},
+    suspension::{Incoming, suspend},
 };
 use crate::{
+    base::layout::Layout,
     postgres::sql::{Session, SqlError},
-    state::agent::Agent,
 };
 
-/// A slot is made once all transactions have ended that were open.
-const TIMEOUT: Duration = Duration::from_secs(300);
-/// So many tables are named.
-const NAMED: usize = 10;
-
-/// Brings a database over, if it does not follow yet.
-pub(super) async fn copy(
-    agent: &Agent,
+/// Brings over the databases that don't follow yet. It changes neither server unless all of them can move.
+pub(super) async fn copy_all(
+    layout: &Layout,
     source: &Access,
+    names: &[String],
+    declared: &Declared,
+) -> Result<(), MigrationError> {
+    let (admin, mut waiting) = (connect_here(layout, "postgres", COPY_TIMEOUT).await?, Vec::new());
+    for name in names {
+        if !exists(&admin, name).await? || !has_come_over(&connect_here(layout, name, COPY_TIMEOUT).await?).await? {
+            waiting.push(name.as_str());
+        }
+    }
+    if waiting.is_empty() {
+        return Ok(());
+    }
+    refuse_obstacles(layout, source, &waiting, names.len()).await?;
+    let theirs = source.connect("postgres", COPY_TIMEOUT).await?;
+    for database in &waiting {
+        make_database(layout, &theirs, &admin, database, declared).await?;
+        objects::begin(&connect_here(layout, database, COPY_TIMEOUT).await?).await?;
+    }
+    for database in waiting {
+        copy(layout, source, &admin, database, declared).await?;
+    }
+    Ok(())
+}
+
+async fn copy(
+    layout: &Layout,
+    source: &Access,
+    admin: &Session,
     database: &str,
     declared: &Declared,
 ) -> Result<(), MigrationError> {
-    let admin = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
-    if exists(&admin, database).await?
-        && has_come_over(&Session::connect_own(&agent.layout, database, TIMEOUT).await?).await?
-    {
-        return Ok(());
+    let (theirs, ours) =
+        (source.connect(database, COPY_TIMEOUT).await?, connect_here(layout, database, COPY_TIMEOUT).await?);
+    if observe_stage(&ours).await? != Stage::Published {
+        Properties::observe(&theirs, admin, &[database]).await?.copy(admin, declared).await?;
+        objects::publish(&theirs).await?;
+        if let Err(error) = copy_schema(layout, source, &theirs, database).await {
+            // The guard would refuse the correction.
+            return objects::clear(&theirs, "").await.map_err(MigrationError::from).and(Err(error));
+        }
+        objects::publish(&ours).await?;
     }
-    let theirs = source.connect(database, TIMEOUT).await?;
-    check_wal_level(&theirs, "the other server").await?;
-    check_wal_level(&admin, "this cluster").await?;
-    prepare(&theirs, database).await?;
-    make_database(agent, &theirs, &admin, database, declared).await?;
-    let ours = Session::connect_own(&agent.layout, database, TIMEOUT).await?;
-    if !is_prepared(&ours).await? {
-        Properties::observe(&theirs, &admin, &[database]).await?.copy(&admin, declared).await?;
-        copy_schema(&agent.layout, source, &theirs, database).await?;
-        publish_all(&ours).await?;
-    }
+    // Somebody may have removed it since an attempt that failed below.
+    objects::publish(&theirs).await?;
+    suspend(&ours, Incoming::OldRows).await?;
     subscribe(&ours, &theirs, &source.conninfo_here(database), true).await
-}
-
-async fn exists(admin: &Session, database: &str) -> Result<bool, SqlError> {
-    Ok(one(admin, "SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)", &[&database]).await?.get(0))
 }
 
 /// Afterwards the database is here, and closed to clients.
 async fn make_database(
-    agent: &Agent,
+    layout: &Layout,
     theirs: &Session,
     admin: &Session,
     database: &str,
@@ -78,11 +94,11 @@ async fn make_database(
             None => error.into(),
         });
     }
-    let inside = Session::connect_own(&agent.layout, database, TIMEOUT).await?;
-    if is_prepared(&inside).await? {
+    let inside = connect_here(layout, database, COPY_TIMEOUT).await?;
+    if observe_stage(&inside).await? == Stage::Published {
         return Ok(());
     }
-    refuse_tables(&inside, database).await?;
+    objects::begin(&inside).await?;
     // Nobody may write here before the last row has come.
     admin.execute(&format!("ALTER DATABASE {} CONNECTION LIMIT 0", quote_identifier(database))).await?;
     match locale.filter(|_| !declared.has_locale(database)) {
@@ -92,70 +108,10 @@ async fn make_database(
 }
 
 /// It follows, or did until it led: only then there are marks.
-async fn has_come_over(ours: &Session) -> Result<bool, MigrationError> {
+async fn has_come_over(ours: &Session) -> Result<bool, SqlError> {
     if has_subscription(ours).await? {
         return Ok(true);
     }
     let marks = "SELECT EXISTS (SELECT FROM pgherd_migration.mark)";
-    Ok(is_prepared(ours).await? && one(ours, marks, &[]).await?.get(0))
-}
-
-/// Whoever leads is read by logical decoding, and each of them may lead.
-async fn check_wal_level(session: &Session, whose: &str) -> Result<(), MigrationError> {
-    let level: String = one(session, "SELECT current_setting('wal_level')", &[]).await?.get(0);
-    if level == "logical" || (level == "replica" && observe_layout(session).await?.decodes_at_replica_level) {
-        return Ok(());
-    }
-    Err(MigrationError::Refused(format!(
-        "wal_level is {level} on {whose}, but must be logical: in a PostgresCluster set spec.postgresql.parameters.wal_level"
-    )))
-}
-
-/// Has the database published, unless that would keep its application from changing rows.
-async fn prepare(session: &Session, database: &str) -> Result<(), MigrationError> {
-    let (mut tables, mut need_key) = (Vec::new(), Vec::new());
-    for row in session.query(&without_identity(), &[]).await? {
-        let (table, is_full): (String, bool) = (row.get(0), row.get(1));
-        if !has_comparable_rows(session, &table).await? {
-            need_key.push(table);
-        } else if !is_full {
-            tables.push(table);
-        }
-    }
-    if !need_key.is_empty() {
-        return Err(MigrationError::Refused(format!(
-            "tables of the database {database} have a column that can't be compared, such as json, xml or point, so changed rows could not be \
-             found on the other server: {}. Give them a primary key, and REPLICA IDENTITY DEFAULT",
-            need_key.get(..NAMED).unwrap_or(&need_key).join(", ")
-        )));
-    }
-    if let Some(first) = tables.first() {
-        let named = tables.get(..NAMED).unwrap_or(&tables).join(", ");
-        return Err(MigrationError::Refused(format!(
-            "tables of the database {database} have no primary key, so changed rows could not be found on the other server: {named}. Give them one, or run \
-             there: ALTER TABLE {first} REPLICA IDENTITY FULL"
-        )));
-    }
-    if is_prepared(session).await? { Ok(()) } else { publish_all(session).await }
-}
-
-/// A subscriber compares whole rows by the same operators as DISTINCT. `table` is quoted.
-async fn has_comparable_rows(session: &Session, table: &str) -> Result<bool, SqlError> {
-    match session.execute(&format!("PREPARE pgherd AS SELECT DISTINCT 1, * FROM ONLY {table}; DEALLOCATE pgherd")).await
-    {
-        Err(SqlError::Statement { source, .. }) if source.code() == Some(&SqlState::UNDEFINED_FUNCTION) => Ok(false),
-        done => done.map(|()| true),
-    }
-}
-
-pub(super) async fn is_prepared(session: &Session) -> Result<bool, SqlError> {
-    let sql = "SELECT EXISTS (SELECT FROM pg_publication WHERE pubname = 'pgherd_migration')";
-    Ok(one(session, sql, &[]).await?.get(0))
-}
-
-async fn publish_all(session: &Session) -> Result<(), MigrationError> {
-    session.execute(CLEAR).await?;
-    session.execute(PREPARE).await?;
-    let publish: String = one(session, &publish(), &[]).await?.get(0);
-    Ok(session.execute(&publish).await?)
+    Ok(observe_stage(ours).await? == Stage::Published && one(ours, marks, &[]).await?.get(0))
 }

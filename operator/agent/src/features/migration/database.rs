@@ -3,7 +3,10 @@
 
 use pgherd_core::postgres::quote::quote_identifier;
 
-use super::{MigrationError, side::one};
+use super::{
+    objects::{Stage, observe_stage},
+    side::one,
+};
 use crate::postgres::sql::{Session, SqlError};
 
 /// A new database has this name until the one that it replaces is gone.
@@ -15,6 +18,10 @@ const HOLDS_SOMETHING: &str = "SELECT EXISTS (SELECT FROM pg_largeobject_metadat
     OR EXISTS (SELECT FROM pg_depend o WHERE o.refclassid = 'pg_namespace'::regclass AND o.objid >= 16384 AND o.deptype = 'n' \
       AND o.classid <> 'pg_extension'::regclass \
       AND NOT EXISTS (SELECT FROM pg_depend e WHERE e.classid = o.classid AND e.objid = o.objid AND e.deptype = 'e'))";
+
+pub(super) async fn exists(admin: &Session, database: &str) -> Result<bool, SqlError> {
+    Ok(one(admin, "SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1)", &[&database]).await?.get(0))
+}
 
 /// Creates it, closed to clients. `locale` is options of CREATE DATABASE.
 pub(super) async fn create(admin: &Session, name: &str, locale: &str) -> Result<(), SqlError> {
@@ -47,19 +54,19 @@ pub(super) async fn replace_empty(admin: &Session, inside: Session, name: &str, 
     admin.execute(&format!("ALTER DATABASE {NEXT} OWNER TO {owner}; ALTER DATABASE {NEXT} RENAME TO {name}")).await
 }
 
-/// Removes what an interrupted [`replace_empty`] left.
+/// Removes what an interrupted [`replace_empty`] left, but not the database of an ordinary role.
 pub(super) async fn drop_next(admin: &Session) -> Result<(), SqlError> {
-    admin.execute(&format!("DROP DATABASE IF EXISTS {NEXT} WITH (FORCE)")).await
+    let own = "SELECT FROM pg_database JOIN pg_roles r ON r.oid = datdba WHERE datname = $1 AND rolsuper";
+    if admin.query(own, &[&NEXT]).await?.is_empty() {
+        return Ok(());
+    }
+    admin.execute(&format!("DROP DATABASE {NEXT} WITH (FORCE)")).await
 }
 
-pub(super) async fn refuse_tables(session: &Session, database: &str) -> Result<(), MigrationError> {
+/// Whether it has tables that no migration has brought.
+pub(super) async fn has_own_tables(session: &Session) -> Result<bool, SqlError> {
     let sql = "SELECT count(*) FROM pg_class WHERE relkind IN ('r', 'p', 'v', 'm', 'S') AND oid >= 16384 \
                AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = pg_class.oid AND d.deptype = 'e')";
     let tables: i64 = one(session, sql, &[]).await?.get(0);
-    if tables == 0 {
-        return Ok(());
-    }
-    Err(MigrationError::Refused(format!(
-        "this cluster has a database {database} with tables of its own: drop it, or leave it out of spec.migration.databases"
-    )))
+    Ok(tables > 0 && observe_stage(session).await? != Stage::Published)
 }

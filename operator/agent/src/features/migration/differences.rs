@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
+    maintenance::{FILLED_VIEWS, list_unfilled},
     properties::{Declared, Properties, observe_major},
-    side::Side,
+    side::{Side, list},
 };
 use crate::{
     base::causes::describe_chain,
@@ -28,6 +29,8 @@ const LEFT_BEHIND: &str = "SELECT 'large objects' WHERE EXISTS (SELECT FROM pg_l
       WHERE subname <> 'pgherd_migration' AND datname = current_database() \
     UNION ALL SELECT format('rows of the unlogged table %s', oid::regclass) FROM pg_class WHERE relkind = 'r' AND relpersistence = 'u' \
     UNION ALL SELECT format('rows that were added to tables of the extension %I', extname) FROM pg_extension WHERE extconfig IS NOT NULL \
+    UNION ALL SELECT format('the placement in the tablespace %I', spcname) FROM pg_tablespace \
+      WHERE oid >= 16384 AND oid IN (SELECT reltablespace FROM pg_class) \
     ORDER BY 1";
 
 const ROLE_MAKERS: &str = "SELECT quote_ident(rolname) FROM pg_roles WHERE rolcreaterole AND NOT rolsuper ORDER BY 1";
@@ -56,6 +59,17 @@ async fn compare(theirs: &Side, ours: &Side, declared: &Declared) -> Result<Vec<
         owners.extend(list(session, TABLE_OWNERS).await?);
         tell(&mut found, &format!("not copied from the database {name}"), &list(session, LEFT_BEHIND).await?);
     }
+    for (name, session) in &ours.databases {
+        let what = format!(
+            "materialized views of the database {name} are filled once, and a refresh does not reach the other server"
+        );
+        tell(&mut found, &what, &list(session, FILLED_VIEWS).await?);
+        tell(
+            &mut found,
+            &format!("materialized views of the database {name} could not be filled"),
+            &list_unfilled(session).await?,
+        );
+    }
     let is_before_16 = observe_major(&theirs.admin).await? < 16;
     // A single owner has all the data anyway.
     if is_before_16 && owners.len() > 1 {
@@ -68,10 +82,6 @@ async fn compare(theirs: &Side, ours: &Side, declared: &Declared) -> Result<Vec<
         tell(&mut found, what, &list(&theirs.admin, ROLE_MAKERS).await?);
     }
     Ok(found)
-}
-
-async fn list(session: &Session, query: &str) -> Result<Vec<String>, SqlError> {
-    Ok(session.query(query, &[]).await?.iter().map(|row| row.get(0)).collect())
 }
 
 async fn observe_settings(session: &Session) -> Result<BTreeMap<String, String>, SqlError> {

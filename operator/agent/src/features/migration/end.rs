@@ -1,21 +1,20 @@
 //! Neither server follows the other any more. Whoever took the writes goes on doing so, and the other one keeps what it has.
 
-use std::{iter::once, time::Duration};
+use std::{iter::once, path::Path, time::Duration};
 
-use pgherd_core::agent_api::{MigrationPhase, MigrationReport};
+use pgherd_core::agent_api::{MigrationPhase, MigrationReport, ServerAccess};
 
 use super::{
     MigrationError, TIMEOUT,
     access::Access,
-    connect_source,
-    copy::is_prepared,
-    find_leader,
+    connect_here, connect_source, find_leader,
+    objects::{Stage, clear, observe_stage},
     side::{Side, drop_slot, drop_subscription, last_limit, one, render_limits, unsubscribe},
-    statements::{CLEAR, DATABASES},
+    statements::DATABASES,
 };
 use crate::{
-    base::causes::describe_chain,
-    postgres::sql::{Session, SqlError},
+    base::{causes::describe_chain, layout::Layout},
+    postgres::sql::SqlError,
     state::agent::Agent,
 };
 
@@ -23,17 +22,21 @@ use crate::{
 const RESTORED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Takes away what the migration needed: here in any case, and on the other server if that still exists and answers.
-pub(super) async fn end(agent: &Agent, source: Option<&Access>) -> Result<MigrationReport, MigrationError> {
-    let ours = find_prepared(agent).await?;
+pub(super) async fn end(
+    agent: &Agent,
+    source: &ServerAccess,
+    folder: &Path,
+) -> Result<MigrationReport, MigrationError> {
+    let ours = find_begun(&agent.layout).await?;
     if ours.databases.is_empty() {
         return Ok(MigrationReport { phase: MigrationPhase::Apart, message: None, differences: None });
     }
-    let (theirs, mut left) = match source {
-        Some(source) => match connect_source(source, &ours.names()).await {
+    let (theirs, mut left) = match source.uri.is_empty() {
+        false => match async { connect_source(&Access::open(source, folder).await?, &ours.names()).await }.await {
             Ok(side) => (Some(side), None),
             Err(error) => (None, Some(describe_chain(&error))),
         },
-        None => (None, None),
+        true => (None, None),
     };
     let leads = leads(&ours, theirs.as_ref()).await?;
     if let Some(theirs) = theirs.as_ref().filter(|_| !leads)
@@ -46,7 +49,7 @@ pub(super) async fn end(agent: &Agent, source: Option<&Access>) -> Result<Migrat
             Some((_, other)) => {
                 unsubscribe(other, Some(own), TIMEOUT).await?;
                 unsubscribe(own, Some(other), TIMEOUT).await?;
-                if let Err(error) = other.execute(CLEAR).await {
+                if let Err(error) = clear(other, "").await {
                     left = Some(describe_chain(&error));
                 }
             }
@@ -60,7 +63,7 @@ pub(super) async fn end(agent: &Agent, source: Option<&Access>) -> Result<Migrat
     for (name, own) in &ours.databases {
         // In one transaction: a call that goes on after an interruption sees by what is closed who took the writes.
         let open = if is_open { String::new() } else { render_limits(once((name.as_str(), last_limit(own).await?))) };
-        own.execute(&format!("{open}{CLEAR}")).await?;
+        clear(own, &open).await?;
     }
     let message = left.map(|why| {
         format!("the publications, slots and subscriptions called pgherd_migration are left on the other server, and slots keep its WAL: {why}")
@@ -75,16 +78,16 @@ pub(super) async fn end(agent: &Agent, source: Option<&Access>) -> Result<Migrat
 /// Frees restored data of a migration that ran when it was backed up: it can't go on from there, and would keep clients out. Touches no other
 /// server. Returns a sentence for each database that followed, since it may lack rows.
 pub(crate) async fn clear_restored(agent: &Agent) -> Result<Vec<String>, SqlError> {
-    let admin = Session::connect_own(&agent.layout, "postgres", RESTORED_TIMEOUT).await?;
+    let admin = connect_here(&agent.layout, "postgres", RESTORED_TIMEOUT).await?;
     let mut told = Vec::new();
     for row in admin.query(DATABASES, &[]).await? {
         let name: &str = row.get(0);
-        let session = match Session::connect_own(&agent.layout, name, RESTORED_TIMEOUT).await {
+        let session = match connect_here(&agent.layout, name, RESTORED_TIMEOUT).await {
             // The status names databases that can't be opened.
             Err(error) if error.refusal().is_some() => continue,
             session => session?,
         };
-        if !is_prepared(&session).await? {
+        if observe_stage(&session).await? == Stage::Untouched {
             continue;
         }
         session.execute("SET synchronous_commit = local").await?;
@@ -95,19 +98,19 @@ pub(crate) async fn clear_restored(agent: &Agent) -> Result<Vec<String>, SqlErro
             told.push(format!("the database {name} followed another server in a migration: it has only the rows that had arrived, and its sequences \
                  are behind them (use setval)"));
         }
-        session.execute(CLEAR).await?;
+        clear(&session, "").await?;
     }
     Ok(told)
 }
 
 /// The databases that move, or have moved.
-async fn find_prepared(agent: &Agent) -> Result<Side, MigrationError> {
-    let admin = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
+pub(super) async fn find_begun(layout: &Layout) -> Result<Side, MigrationError> {
+    let admin = connect_here(layout, "postgres", TIMEOUT).await?;
     let names: Vec<String> = admin.query(DATABASES, &[]).await?.iter().map(|row| row.get(0)).collect();
     let mut databases = Vec::new();
     for name in names {
-        let session = Session::connect_own(&agent.layout, &name, TIMEOUT).await?;
-        if is_prepared(&session).await? {
+        let session = connect_here(layout, &name, TIMEOUT).await?;
+        if observe_stage(&session).await? != Stage::Untouched {
             databases.push((name, session));
         }
     }

@@ -6,6 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     MigrationError, TIMEOUT,
+    objects::list_unpublished,
     side::{Side, has_subscription, make_slot, one, subscribe, unsubscribe},
     statements::{ALL_SEQUENCES, END_CLIENTS, LAST_LIMIT, WRITERS},
 };
@@ -25,6 +26,7 @@ pub(super) async fn hand_over(from: &Side, to: &Side) -> Result<(), MigrationErr
         return Err(MigrationError::Waits(format!("writes can't move yet: {trouble}")));
     }
     if from.is_open().await? == Some(true) {
+        refuse_new_tables(from).await?;
         // A new slot waits for every transaction of its server. Prepared ones of the leader outlive their sessions.
         outwait_writers(to, false, "that is to take them").await?;
         outwait_writers(from, true, "that takes them").await?;
@@ -35,8 +37,25 @@ pub(super) async fn hand_over(from: &Side, to: &Side) -> Result<(), MigrationErr
         from.open().await?;
         return Err(error);
     }
+    if let Err(error) = to.resume().await {
+        to.suspend().await?;
+        from.open().await?;
+        return Err(error.into());
+    }
     // From here on the other one may be open already, also where no answer comes: the next call looks.
     Ok(to.open().await?)
+}
+
+async fn refuse_new_tables(leader: &Side) -> Result<(), MigrationError> {
+    for (name, session) in &leader.databases {
+        if let Some(table) = list_unpublished(session).await?.first() {
+            return Err(MigrationError::Refused(format!(
+                "writes can't move, because the table {table} of the database {name} is newer than the migration and is not copied: \
+                 drop it, or begin the migration again"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Waits for the same things as [`pass_on`], but while clients still work. Right after the first copy, the follower and its replicas
@@ -148,6 +167,7 @@ pub(super) async fn turn(
     follower: &Side,
     conninfo: impl Fn(&str) -> String,
 ) -> Result<(), MigrationError> {
+    follower.suspend().await?;
     for ((name, first), (_, second)) in leader.databases.iter().zip(&follower.databases) {
         if has_subscription(first).await? {
             unsubscribe(first, Some(second), TIMEOUT).await?;

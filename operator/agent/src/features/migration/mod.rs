@@ -11,16 +11,20 @@ mod database;
 mod differences;
 mod end;
 mod hand_over;
+mod maintenance;
+mod objects;
+mod obstacles;
 mod properties;
 mod schema;
 mod side;
 mod statements;
+mod suspension;
 
 use std::{io, sync::Arc, time::Duration};
 
 use pgherd_core::{
     agent_api::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest},
-    postgres::dump_contents::DumpError,
+    postgres::{dump_contents::DumpError, session_settings::NO_TRIGGERS},
 };
 
 pub(crate) use self::end::clear_restored;
@@ -29,21 +33,21 @@ use self::{
     differences::find_differences,
     properties::{Declared, Properties},
     side::Side,
-    statements::{DATABASES, LOOK_AFTER, NAME},
+    statements::{DATABASES, NAME},
 };
 use crate::{
-    base::causes::describe_chain,
+    base::{causes::describe_chain, layout::Layout},
     postgres::{
         binaries::ProgramError,
         sql::{Session, SqlError},
     },
-    state::agent::Agent,
+    state::agent::{Agent, MigrationWork},
 };
 
 /// A question, and everything that is done while clients wait.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The statistics of a table, or a materialized view.
-const MAINTENANCE_TIMEOUT: Duration = Duration::from_secs(120);
+/// A step of the first copy. A slot is made once all transactions have ended that were open.
+const COPY_TIMEOUT: Duration = Duration::from_secs(300);
 /// With more WAL to go clients would wait for too long.
 const NEAR_BYTES: i64 = 4 << 20;
 
@@ -82,31 +86,31 @@ pub async fn migrate(agent: &Arc<Agent>, request: MigrationRequest) -> Result<Mi
     }
     let agent = Arc::clone(agent);
     let step = tokio::spawn(async move {
-        let _alone = agent.migrating.lock().await;
-        advance(&agent, &request).await
+        let mut work = agent.migrating.lock().await;
+        advance(&agent, &request, &mut work).await
     });
     step.await.unwrap_or_else(|error| Err(MigrationError::Waits(error.to_string())))
 }
 
-async fn advance(agent: &Agent, request: &MigrationRequest) -> Result<MigrationReport, MigrationError> {
+async fn advance(
+    agent: &Agent,
+    request: &MigrationRequest,
+    work: &mut Option<MigrationWork>,
+) -> Result<MigrationReport, MigrationError> {
     let folder = agent.layout.run.join(NAME);
-    if request.goal == MigrationGoal::Apart && request.source.uri.is_empty() {
-        return end::end(agent, None).await;
+    if request.goal == MigrationGoal::Apart {
+        *work = None;
+        return end::end(agent, &request.source, &folder.join("source")).await;
     }
     let source = Access::open(&request.source, &folder.join("source")).await?;
-    if request.goal == MigrationGoal::Apart {
-        return end::end(agent, Some(&source)).await;
-    }
     let own = Access::new(&request.own, &folder.join("own"))?;
     let names = find_databases(&source, &request.databases).await?;
     let declared = Declared::new(agent, request);
-    for name in &names {
-        copy::copy(agent, &source, name, &declared).await?;
-    }
+    copy::copy_all(&agent.layout, &source, &names, &declared).await?;
     let (theirs, ours) = (connect_source(&source, &names).await?, connect_own(agent, &names).await?);
     let we_lead = find_leader(&theirs, &ours).await?;
     let (leader, follower) = if we_lead { (&ours, &theirs) } else { (&theirs, &ours) };
-    if !we_lead && let Some(message) = look_after(&ours).await? {
+    if !we_lead && let Some(message) = look_after(&agent.layout, &theirs, &ours, work).await? {
         let differences = Some(find_differences(&theirs, &ours, &declared).await);
         return Ok(MigrationReport { phase: MigrationPhase::Copying, message: Some(message), differences });
     }
@@ -130,6 +134,10 @@ async fn advance(agent: &Agent, request: &MigrationRequest) -> Result<MigrationR
         });
     }
     if leader.is_open().await? == Some(false) {
+        if follower.follows().await? {
+            // A move that was cut off may have made it ready for clients.
+            follower.suspend().await?;
+        }
         leader.open().await?;
     }
     let message = match turned {
@@ -183,27 +191,32 @@ async fn connect_source(source: &Access, names: &[impl AsRef<str>]) -> Result<Si
     Ok(Side { admin: source.connect("postgres", TIMEOUT).await?, databases })
 }
 
+async fn connect_here(layout: &Layout, database: &str, time_limit: Duration) -> Result<Session, SqlError> {
+    Session::connect_own_with(layout, database, &[NO_TRIGGERS], time_limit).await
+}
+
 async fn connect_own(agent: &Agent, names: &[String]) -> Result<Side, MigrationError> {
     let mut databases = Vec::new();
     for name in names {
-        databases.push((name.clone(), Session::connect_own(&agent.layout, name, TIMEOUT).await?));
+        databases.push((name.clone(), connect_here(&agent.layout, name, TIMEOUT).await?));
     }
-    Ok(Side { admin: Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?, databases })
+    Ok(Side { admin: connect_here(&agent.layout, "postgres", TIMEOUT).await?, databases })
 }
 
 /// What is still to come, for people; once all tables are here they get what only a server itself can make.
-async fn look_after(ours: &Side) -> Result<Option<String>, MigrationError> {
+async fn look_after(
+    layout: &Layout,
+    theirs: &Side,
+    ours: &Side,
+    work: &mut Option<MigrationWork>,
+) -> Result<Option<String>, MigrationError> {
     let (left, all, errors) = ours.count_uncopied().await?;
     if left > 0 {
         let failed =
             if errors > 0 { format!("; PostgreSQL met {errors} errors, which its log names") } else { String::new() };
         return Ok(Some(format!("{} of {all} tables are copied{failed}", all - left)));
     }
-    for (_, session) in &ours.databases {
-        let statements = session.query(LOOK_AFTER, &[]).await?;
-        for statement in statements.iter().map(|row| row.get::<_, &str>(0)) {
-            session.execute_within(statement, MAINTENANCE_TIMEOUT).await?;
-        }
-    }
-    Ok(None)
+    let database = maintenance::maintain(layout, theirs, ours, work).await?;
+    Ok(database
+        .map(|name| format!("all tables are copied; the database {name} gets its statistics and materialized views")))
 }

@@ -74,6 +74,8 @@ WITH roles AS (
       ELSE concat('ALTER ROLE ', coalesce(quote_ident(rolname), 'ALL'), ' IN DATABASE ' || quote_ident(datname)) END
   ) parts (name, value, target)
   WHERE (setrole = 0 OR r.oid IS NOT NULL) AND (setdatabase = 0 OR d.oid IS NOT NULL)
+    -- suspension.sql sets this while the database is closed.
+    AND (entry, datconnlimit, rolname) IS DISTINCT FROM ('role=none', 0, session_user)
 
   UNION ALL
   SELECT 7, 'comment', '', '', format('comment on %s %I', class, name), comment, format('COMMENT ON %s %I IS %L', class, name, comment), false

@@ -9,8 +9,10 @@ use pgherd_core::postgres::{
 
 use super::{
     MigrationError, NEAR_BYTES, TIMEOUT,
+    objects::{Stage, observe_stage},
     properties::observe_major,
     statements::{FOLLOWED, LAST_LIMIT, NAME, SLOT},
+    suspension::{Incoming, resume, suspend},
 };
 use crate::postgres::{
     session::KNOWS_FAILOVER,
@@ -44,8 +46,25 @@ impl Side {
         self.admin.execute(&render_limits(limits)).await
     }
 
+    /// Makes it ready for the changes of the other server. It must be closed.
+    pub(super) async fn suspend(&self) -> Result<(), SqlError> {
+        for (_, session) in &self.databases {
+            suspend(session, Incoming::Changes).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes it ready for clients. No change of the other server may arrive afterwards.
+    pub(super) async fn resume(&self) -> Result<(), SqlError> {
+        for (_, session) in &self.databases {
+            resume(session).await?;
+        }
+        Ok(())
+    }
+
     /// Lets clients in, as many as the last mark says.
     pub(super) async fn open(&self) -> Result<(), SqlError> {
+        self.resume().await?;
         let mut limits = Vec::new();
         for (name, session) in &self.databases {
             limits.push((name.as_str(), last_limit(session).await?));
@@ -105,6 +124,9 @@ impl Side {
 
 /// How many connections the session's database takes while it is open.
 pub(super) async fn last_limit(session: &Session) -> Result<i32, SqlError> {
+    if observe_stage(session).await? != Stage::Published {
+        return Ok(-1);
+    }
     Ok(one(session, &format!("SELECT {LAST_LIMIT}"), &[]).await?.get(0))
 }
 
@@ -113,6 +135,11 @@ pub(super) fn render_limits<'a>(limits: impl Iterator<Item = (&'a str, i32)>) ->
     limits
         .map(|(name, limit)| format!("ALTER DATABASE {} CONNECTION LIMIT {limit}; ", quote_identifier(name)))
         .collect()
+}
+
+/// The first column of each row.
+pub(super) async fn list(session: &Session, query: &str) -> Result<Vec<String>, SqlError> {
+    Ok(session.query(query, &[]).await?.iter().map(|row| row.get(0)).collect())
 }
 
 /// The first row, which there always is.
@@ -126,7 +153,8 @@ pub(super) async fn one(
 
 pub(super) async fn has_subscription(session: &Session) -> Result<bool, SqlError> {
     let sql = "SELECT EXISTS (SELECT FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid \
-               WHERE s.subname = 'pgherd_migration' AND d.datname = current_database())";
+               WHERE s.subname = 'pgherd_migration' AND d.datname = current_database() \
+               AND s.subowner IN (SELECT oid FROM pg_roles WHERE rolsuper))";
     Ok(one(session, sql, &[]).await?.get(0))
 }
 
@@ -180,10 +208,20 @@ pub(super) async fn unsubscribe(
     time_limit: Duration,
 ) -> Result<(), MigrationError> {
     drop_subscription(follower).await?;
-    match leader {
-        Some(leader) => drop_slot(leader, time_limit).await,
-        None => Ok(()),
+    let Some(leader) = leader else { return Ok(()) };
+    // The copy of a table has a slot of its own, which remains if that copy has failed or was still running.
+    let row = one(
+        follower,
+        "SELECT system_identifier::text, ARRAY(SELECT oid::text FROM pg_subscription) FROM pg_control_system()",
+        &[],
+    )
+    .await?;
+    let of_tables = "SELECT slot_name::text FROM pg_replication_slots WHERE database = current_database() \
+        AND slot_name ~ ('^pg_[0-9]+_sync_[0-9]+_' || $1 || '$') AND split_part(slot_name, '_', 2) <> ALL ($2)";
+    for slot in leader.query(of_tables, &[&row.get::<_, &str>(0), &row.get::<_, Vec<&str>>(1)]).await? {
+        drop_named_slot(leader, slot.get(0), time_limit).await?;
     }
+    drop_slot(leader, time_limit).await
 }
 
 /// Drops the subscription, if there is one, without asking the other server.
@@ -199,7 +237,10 @@ pub(super) async fn drop_subscription(follower: &Session) -> Result<(), SqlError
 
 /// Drops the slot of the session's database once nobody reads it.
 pub(super) async fn drop_slot(session: &Session, time_limit: Duration) -> Result<(), MigrationError> {
-    let slot: String = one(session, SLOT, &[]).await?.get(0);
+    drop_named_slot(session, one(session, SLOT, &[]).await?.get(0), time_limit).await
+}
+
+async fn drop_named_slot(session: &Session, slot: &str, time_limit: Duration) -> Result<(), MigrationError> {
     let begun = tokio::time::Instant::now();
     loop {
         let sql = "SELECT active FROM pg_replication_slots WHERE slot_name = $1::text";

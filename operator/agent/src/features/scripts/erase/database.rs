@@ -2,11 +2,13 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use super::is_answer;
 use crate::{
     base::layout::Layout,
     features::scripts::login::connect_admin,
-    postgres::sql::{Session, SqlError},
+    postgres::{
+        sql::{Session, SqlError},
+        views::fill_views,
+    },
 };
 
 const FILLED_VIEWS: &str =
@@ -59,23 +61,11 @@ impl Database {
     ///
     /// All are emptied first. A view then can't be filled before the views that it reads, even if it reads them through a function.
     pub(super) async fn refresh_views(&self) -> Result<Vec<String>, SqlError> {
-        let mut empty = self.list(FILLED_VIEWS).await?;
+        let empty = self.list(FILLED_VIEWS).await?;
         for view in &empty {
             self.run(&format!("REFRESH MATERIALIZED VIEW {view} WITH NO DATA")).await?;
         }
-        loop {
-            let mut refused = Vec::new();
-            for view in &empty {
-                match self.run(&format!("REFRESH MATERIALIZED VIEW {view}")).await {
-                    Err(error) if is_answer(&error) => refused.push(view.clone()),
-                    refreshed => refreshed?,
-                }
-            }
-            if refused.len() == empty.len() {
-                return Ok(refused);
-            }
-            empty = refused;
-        }
+        Ok(fill_views(&self.maintenance, empty).await?.into_iter().map(|(view, _)| view).collect())
     }
 
     /// `ANALYZE` would keep the statistics of an empty table.

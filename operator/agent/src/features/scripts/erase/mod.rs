@@ -140,7 +140,7 @@ async fn rewrite(agent: &Agent, database: &Database, name: &str) -> Result<(), S
     agent.board.set_phase(Phase::Starting, format!("erasing the old values in the database {name} with VACUUM FULL"));
     loop {
         let Err(error) = database.run("VACUUM FULL").await else { return Ok(()) };
-        if !is_answer(&error) {
+        if error.answer().is_none() {
             return Err(failed(error));
         }
         agent.board.set_phase(
@@ -152,11 +152,6 @@ async fn rewrite(agent: &Agent, database: &Database, name: &str) -> Result<(), S
         );
         sleep(RETRY_AFTER).await;
     }
-}
-
-/// PostgreSQL has refused the statement, as opposed to a lost session.
-fn is_answer(error: &SqlError) -> bool {
-    matches!(error, SqlError::Statement { source, .. } if source.as_db_error().is_some())
 }
 
 async fn refuse_death(agent: &Agent) -> Result<(), StepError> {

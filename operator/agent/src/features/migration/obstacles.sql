@@ -1,0 +1,45 @@
+-- What keeps one database from moving. Each row has the problem, its remedy and one object. Any role can run it, on PostgreSQL 14 or later.
+-- $1: the major version of the new cluster. $2: the extensions of its image. $3: whether its subscriptions pass their settings on.
+WITH tables AS (SELECT c.* :tables), superusers AS (SELECT oid FROM pg_roles WHERE rolsuper)
+SELECT 'tables force row security on their owner, so PostgreSQL can''t apply changes to them',
+  'Until the migration has ended, run ALTER TABLE … NO FORCE ROW LEVEL SECURITY, or give the owner BYPASSRLS', t.oid::regclass::text
+FROM tables t JOIN pg_roles r ON r.oid = relowner
+WHERE $1 >= 16 AND relrowsecurity AND relforcerowsecurity AND NOT (rolsuper OR rolbypassrls)
+
+UNION ALL
+SELECT 'the owners of tables may not insert into them, and PostgreSQL copies rows as the owner', 'Grant INSERT to the owner', oid::regclass::text
+FROM tables WHERE $1 >= 16 AND NOT has_table_privilege(relowner, oid, 'INSERT')
+
+UNION ALL
+SELECT 'the rows of tables are identified by a generated column, which is not replicated',
+  'Give them a unique index without it, and REPLICA IDENTITY USING INDEX', oid::regclass::text
+FROM tables t WHERE EXISTS (
+  SELECT FROM pg_attribute WHERE attrelid = t.oid AND attgenerated <> '' AND (relreplident = 'f' AND $1 >= 18 OR EXISTS (
+    SELECT FROM pg_index WHERE indrelid = t.oid AND (indisreplident OR indisprimary AND relreplident = 'd') AND attnum = ANY (indkey[:indnkeyatts - 1])
+  ))
+)
+
+UNION ALL
+SELECT 'the image of this cluster lacks extensions', 'Set spec.image to an image that has them, or drop them', quote_ident(extname)
+FROM pg_extension WHERE extname::text <> ALL ($2)
+
+UNION ALL
+SELECT 'objects have names that pgherd needs', 'Rename them', object FROM (
+  SELECT 'schema ' || nspname FROM pg_namespace
+  WHERE nspname = 'pgherd_rescue' OR nspname = 'pgherd_migration' AND nspowner NOT IN (TABLE superusers)
+  UNION ALL SELECT 'publication ' || pubname FROM pg_publication WHERE pubname = 'pgherd_migration' AND pubowner NOT IN (TABLE superusers)
+  UNION ALL SELECT 'subscription ' || subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid
+  WHERE subname = 'pgherd_migration' AND datname = current_database() AND subowner NOT IN (TABLE superusers)
+) taken (object)
+
+UNION ALL
+SELECT 'another migration reads a replication slot', 'End that migration first', slot_name::text
+FROM pg_replication_slots WHERE active AND database = current_database() AND slot_name ~ '^pgherd_migration_'
+
+UNION ALL
+SELECT 'a setting would have the rows read by a role that may see only a part of them',
+  'Reset it, or use the latest minor release of PostgreSQL in this cluster', setting
+FROM pg_db_role_setting, unnest(setconfig) setting
+WHERE NOT $3 AND setting ~ '^role=(?!none$)' AND setrole IN (0, quote_ident(session_user)::regrole)
+  AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
+ORDER BY 3
