@@ -277,6 +277,9 @@ reasons! {
         "remove the obstacle that the message names, or revert the change: `kubectl edit pgc CLUSTER`";
     RestoreRolledBack => NeedsYou, "a restore in place was given up, and the data from before serves again",
         "remove the cause and set a new `spec.restore.id`, or remove `spec.restore`: `kubectl edit pgc CLUSTER`";
+    MigrationFailing => NeedsYou, "a migration can't copy a table or apply a change, and tries again until the cause is gone",
+        "correct what the message names. For a schema change, first run `SET pgherd.migration_guard = off`, and make it on both servers: `kubectl pgherd psql CLUSTER`",
+        "move.md#if-a-table-fails";
     UpgradeFailed => NeedsYou, "the major upgrade failed, and the old version is serving again",
         "remove the cause, then try again: `kubectl annotate pgc CLUSTER pgherd.dev/upgrade=retry`";
     UpgradeOpen => Notice, "an instance keeps the old version's data for a rollback",

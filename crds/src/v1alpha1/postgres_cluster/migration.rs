@@ -57,6 +57,9 @@ pub struct MigrationStatus {
     /// What the migration is waiting for, or what blocks it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The migration has begun, but it can't go on until you correct what `message` names.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub failing: bool,
     /// The settings, rights and data that were not copied or are not the same here. Read this before you move the
     /// writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

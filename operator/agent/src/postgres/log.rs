@@ -2,6 +2,7 @@
 //! server up: while nobody takes the log, what does not fit into the queue is dropped, and that is said afterwards.
 
 use std::{
+    collections::BTreeMap,
     io::Write,
     os::fd::AsFd,
     path::PathBuf,
@@ -19,7 +20,13 @@ use tokio::{
     process::ChildStderr,
 };
 
-use super::{log_clues::Clues, log_recovery::RecoveryLog, log_repeats::Repeats, plain_clients::PlainClients};
+use super::{
+    log_clues::Clues,
+    log_recovery::RecoveryLog,
+    log_repeats::Repeats,
+    log_workers::{WorkerFailure, WorkerLog},
+    plain_clients::PlainClients,
+};
 use crate::base::{clock::Boottime, os::enlarge_pipe};
 
 /// Bytes that are read and passed on at once.
@@ -54,6 +61,7 @@ pub struct LogWatch {
     last_fatal: Mutex<Option<String>>,
     first_panic: Mutex<Option<String>>,
     plain_clients: Mutex<PlainClients>,
+    workers: Mutex<WorkerLog>,
     pub clues: Clues,
 }
 
@@ -131,6 +139,12 @@ impl LogWatch {
         lock(&self.plain_clients).refusals.clone()
     }
 
+    /// Why the workers of a migration have last ended, by the table that they copied.
+    #[must_use]
+    pub fn worker_failures(&self) -> BTreeMap<Option<String>, WorkerFailure> {
+        lock(&self.workers).failures.clone()
+    }
+
     fn note_line(&self, line: &[u8]) {
         let line = String::from_utf8_lossy(line);
         self.clues.note_line(&line);
@@ -154,6 +168,7 @@ impl LogWatch {
             self.lacks_checkpoint.store(true, Ordering::SeqCst);
         }
         lock(&self.recovery).note_line(&line);
+        lock(&self.workers).note_line(&line);
         if let Some(time) = find_last_transaction(&line) {
             *lock(&self.last_transaction) = Some(time.to_owned());
         }

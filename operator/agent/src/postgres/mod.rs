@@ -23,6 +23,7 @@ pub mod log;
 pub mod log_clues;
 pub mod log_recovery;
 mod log_repeats;
+pub mod log_workers;
 pub(crate) mod memory;
 pub mod own_access;
 pub mod own_backends;

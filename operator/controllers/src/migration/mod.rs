@@ -165,9 +165,10 @@ async fn advance(
         ..known.clone()
     };
     let trouble = |phase: MigrationPhase, message: String| {
+        let failing = known.phase.is_begun() && phase == MigrationPhase::Refused;
         // What was reached stays so, whatever stands in the way of the next step.
         let phase = if known.phase.is_begun() { known.phase.clone() } else { phase };
-        Ok(MigrationStatus { phase, message: Some(message), ..named.clone() })
+        Ok(MigrationStatus { phase, message: Some(message), failing, ..named.clone() })
     };
     let access = match find_access(context, cluster, &named).await? {
         Ok(access) => access,
@@ -191,7 +192,7 @@ async fn advance(
                 agent_api::MigrationPhase::Cancelled | agent_api::MigrationPhase::Apart => MigrationPhase::Cancelled,
             };
             let differences = report.differences.unwrap_or_else(|| known.differences.clone());
-            Ok(MigrationStatus { phase, message: report.message, differences, ..named })
+            Ok(MigrationStatus { phase, message: report.message, failing: report.is_failing, differences, ..named })
         }
         Err(AgentCallError::Refused { status: 409, message, .. }) => trouble(MigrationPhase::Refused, message),
         Err(AgentCallError::Refused { message, .. }) => trouble(MigrationPhase::Pending, message),

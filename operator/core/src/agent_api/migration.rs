@@ -56,6 +56,9 @@ pub struct MigrationReport {
     /// What is waited for, or what is in the way; for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The message names something that fails until a person corrects it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_failing: bool,
     /// What did not come along, for people; none where this call did not compare the servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub differences: Option<Vec<String>>,

@@ -29,7 +29,12 @@ pub(super) async fn end(
 ) -> Result<MigrationReport, MigrationError> {
     let ours = find_begun(&agent.layout).await?;
     if ours.databases.is_empty() {
-        return Ok(MigrationReport { phase: MigrationPhase::Apart, message: None, differences: None });
+        return Ok(MigrationReport {
+            phase: MigrationPhase::Apart,
+            message: None,
+            is_failing: false,
+            differences: None,
+        });
     }
     let (theirs, mut left) = match source.uri.is_empty() {
         false => match async { connect_source(&Access::open(source, folder).await?, &ours.names()).await }.await {
@@ -71,6 +76,7 @@ pub(super) async fn end(
     Ok(MigrationReport {
         phase: if leads { MigrationPhase::Completed } else { MigrationPhase::Cancelled },
         message,
+        is_failing: false,
         differences: None,
     })
 }

@@ -10,6 +10,7 @@ mod copy;
 mod database;
 mod differences;
 mod end;
+mod failures;
 mod hand_over;
 mod maintenance;
 mod objects;
@@ -110,9 +111,16 @@ async fn advance(
     let (theirs, ours) = (connect_source(&source, &names).await?, connect_own(agent, &names).await?);
     let we_lead = find_leader(&theirs, &ours).await?;
     let (leader, follower) = if we_lead { (&ours, &theirs) } else { (&theirs, &ours) };
+    let log = agent.server.postgres.log();
+    let failure = failures::find_failure(leader, follower, (!we_lead).then_some(log)).await?;
+    let report = async |phase, message: Option<String>| MigrationReport {
+        phase,
+        message: message.into_iter().chain(failure.clone()).reduce(|first, second| format!("{first}; {second}")),
+        is_failing: failure.is_some(),
+        differences: Some(find_differences(&theirs, &ours, &declared).await),
+    };
     if !we_lead && let Some(message) = look_after(&agent.layout, &theirs, &ours, work).await? {
-        let differences = Some(find_differences(&theirs, &ours, &declared).await);
-        return Ok(MigrationReport { phase: MigrationPhase::Copying, message: Some(message), differences });
+        return Ok(report(MigrationPhase::Copying, Some(message)).await);
     }
     let conninfo = |name: &str| if we_lead { own.conninfo_there(name) } else { source.conninfo_here(name) };
     // Also before they change places: whoever takes over must follow.
@@ -121,6 +129,11 @@ async fn advance(
     let phase = if wants_us { MigrationPhase::Leading } else { MigrationPhase::Following };
     if we_lead != wants_us {
         turned?;
+        if let Some(failure) = &failure
+            && leader.is_open().await? == Some(true)
+        {
+            return Err(MigrationError::Refused(format!("writes can't move, because {failure}")));
+        }
         if wants_us {
             // No guard keeps roles and settings from changing since the first copy.
             Properties::observe(&theirs.admin, &ours.admin, &ours.names()).await?.copy(&ours.admin, &declared).await?;
@@ -130,6 +143,7 @@ async fn advance(
         return Ok(MigrationReport {
             phase,
             message: Some("the other server is to follow next".to_owned()),
+            is_failing: false,
             differences: None,
         });
     }
@@ -144,7 +158,7 @@ async fn advance(
         Ok(()) => leader.find_trouble().await?,
         Err(error) => Some(format!("the other server does not follow: {}", describe_chain(&error))),
     };
-    Ok(MigrationReport { phase, message, differences: Some(find_differences(&theirs, &ours, &declared).await) })
+    Ok(report(phase, message).await)
 }
 
 /// True where it is this cluster.
@@ -210,11 +224,9 @@ async fn look_after(
     ours: &Side,
     work: &mut Option<MigrationWork>,
 ) -> Result<Option<String>, MigrationError> {
-    let (left, all, errors) = ours.count_uncopied().await?;
-    if left > 0 {
-        let failed =
-            if errors > 0 { format!("; PostgreSQL met {errors} errors, which its log names") } else { String::new() };
-        return Ok(Some(format!("{} of {all} tables are copied{failed}", all - left)));
+    let (copied, all) = failures::count_copied(ours).await?;
+    if copied < all {
+        return Ok(Some(format!("{copied} of {all} tables are copied")));
     }
     let database = maintenance::maintain(layout, theirs, ours, work).await?;
     Ok(database

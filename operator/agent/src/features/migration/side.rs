@@ -82,25 +82,6 @@ impl Side {
         Ok(true)
     }
 
-    /// Tables that are not copied yet, of how many; and the errors that PostgreSQL met.
-    pub(super) async fn count_uncopied(&self) -> Result<(i64, i64, i64), SqlError> {
-        let copy_errors = observe_layout(&self.admin).await?.copy_errors_column;
-        let sql = format!(
-            "SELECT (SELECT count(*) FROM pg_subscription_rel r WHERE r.srsubid = s.oid AND r.srsubstate <> 'r'), \
-                   (SELECT count(*) FROM pg_subscription_rel r WHERE r.srsubid = s.oid), t.apply_error_count + t.{copy_errors} \
-                   FROM pg_subscription s JOIN pg_stat_subscription_stats t ON t.subid = s.oid \
-                   WHERE s.subname = 'pgherd_migration' AND s.subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())"
-        );
-        let mut sum = (0, 0, 0);
-        for (_, session) in &self.databases {
-            for row in session.query(&sql, &[]).await? {
-                let (left, all, errors): (i64, i64, i64) = (row.get(0), row.get(1), row.get(2));
-                sum = (sum.0 + left, sum.1 + all, sum.2 + errors);
-            }
-        }
-        Ok(sum)
-    }
-
     /// Why the other server can't take over at the moment, though it follows this one.
     pub(super) async fn find_trouble(&self) -> Result<Option<String>, SqlError> {
         let row = one(&self.admin, FOLLOWED, &[]).await?;

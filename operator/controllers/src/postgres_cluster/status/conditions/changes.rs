@@ -24,6 +24,7 @@ pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
         upgrade.filter(|it| it.phase == UpgradePhase::Refused).map(|it| (Reason::UpgradeRefused, &it.message)),
         upgrade.filter(|it| it.phase == UpgradePhase::Failed).map(|it| (Reason::UpgradeFailed, &it.message)),
         migration.filter(|it| it.phase == MigrationPhase::Refused).map(|it| (Reason::MigrationRefused, &it.message)),
+        migration.filter(|it| it.failing).map(|it| (Reason::MigrationFailing, &it.message)),
     ];
     let ended = ended.into_iter().flatten().map(|(reason, why)| (reason, why.clone().unwrap_or_default()));
     let turn = &plan.changes.turn;
