@@ -84,6 +84,9 @@ pub enum Command {
     /// A container of the next major version, beside an instance that is to be upgraded.
     #[command(hide = true)]
     UpgradeHelper,
+    /// Compares the two servers of a migration, for `kubectl pgherd compare`.
+    #[command(hide = true)]
+    CompareMigration,
     /// Has a program of the instance's own version run there, for pg_upgrade beside it.
     #[command(hide = true, disable_help_flag = true)]
     FormerProgram {
@@ -152,6 +155,7 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::ExtensionCheck => Ok(pgherd_agent::postgres::extensions::check::run()?),
         Command::Pooler => Ok(pgherd_agent::features::pooler::run()),
         Command::PoolerVersion => Ok(pgherd_agent::features::pooler::version::run()),
+        Command::CompareMigration => Ok(pgherd_agent::features::migration::compare::run()?),
         Command::UpgradeHelper => Ok(pgherd_agent::features::upgrade::helper::serve()?),
         Command::FormerProgram { folder, program, arguments } => {
             Ok(pgherd_agent::features::upgrade::old_programs::call(&folder, &program, arguments)?)

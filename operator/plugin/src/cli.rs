@@ -171,6 +171,9 @@ pub(crate) enum Verb {
     /// Undo a drop, a delete or an update while the cluster runs
     #[command(after_help = "Examples:\n  kubectl pgherd undo shop\n  kubectl pgherd undo shop 2:0/702F9E0 --dry-run")]
     Undo(Undo),
+    /// Compare the tables on both servers of a migration
+    #[command(after_help = "Example:\n  kubectl pgherd compare shop17")]
+    Compare(Named),
     /// Promote a standby cluster, after a disaster or in a regional switchover
     #[command(after_help = "Example:\n  kubectl pgherd take-over shop --from-context south")]
     TakeOver(TakeOver),

@@ -11,7 +11,7 @@ pub(crate) const NO_WRITES: i32 = 4;
 /// An undo has left damage.
 pub(crate) const PARTLY_UNDONE: i32 = 7;
 
-/// `check` has found no obstacle, but could not check everything.
+/// `check` or `compare` has found nothing wrong, but could not check everything.
 pub(crate) const PARTLY_CHECKED: i32 = 8;
 
 /// Lists the pods of the operator, wherever it is installed.

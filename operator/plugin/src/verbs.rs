@@ -4,6 +4,7 @@ mod annotation;
 pub(crate) mod backup;
 pub(crate) mod backups;
 pub(crate) mod check;
+pub(crate) mod compare;
 pub(crate) mod completion;
 pub(crate) mod dumps;
 mod gitops;

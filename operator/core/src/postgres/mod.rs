@@ -3,6 +3,7 @@
 
 pub mod amount;
 pub mod buffered_pages;
+pub mod comparison;
 pub mod conf;
 pub mod conf_file;
 pub mod connection;

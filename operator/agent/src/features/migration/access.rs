@@ -19,6 +19,7 @@ use pgherd_core::{
     },
 };
 use pgherd_protocol::trust::trust_intermediates;
+use serde_json::json;
 use tokio_postgres::{
     Config, NoTls,
     config::{Host, SslMode, TargetSessionAttrs},
@@ -31,6 +32,7 @@ use crate::{
     postgres::sql::{Session, SqlError},
 };
 
+const REMEMBERED: &str = "access.json";
 const CONNECT: Duration = Duration::from_secs(10);
 /// A policy must fail a copy, instead of hiding rows from it. The other three are those that a subscriber would choose itself.
 const FOR_COPIES: [Setting; 4] =
@@ -83,7 +85,7 @@ impl Access {
             return Err(AccessError::NoAuthority);
         }
         let mut own = Self { config, tls: None, folder: folder.to_owned(), login: Login::Superuser { major: None } };
-        own.write_files(ca)?;
+        own.write_files(access, ca)?;
         if ca.is_some() {
             let trusted = PostgresTls { ca_file: own.ca(), cert_file: None, key_file: None };
             own.tls = Some(MakeRustlsConnect::new(Arc::unwrap_or_clone(trusted.client_config()?)));
@@ -103,12 +105,18 @@ impl Access {
         Ok(own)
     }
 
-    fn write_files(&self, ca: Option<&str>) -> Result<(), AccessError> {
+    /// For another process in this container: the server that the agent has last reached with this folder.
+    pub(super) async fn recall(folder: &Path) -> Result<Self, MigrationError> {
+        Self::open(&serde_json::from_slice(&fs::read(folder.join(REMEMBERED))?)?, folder).await
+    }
+
+    fn write_files(&self, access: &ServerAccess, ca: Option<&str>) -> Result<(), AccessError> {
         let made = DirBuilder::new().recursive(true).mode(0o700).create(&self.folder);
         made.map_err(|source| AccessError::File { path: self.folder.clone(), source })?;
         let password = String::from_utf8_lossy(self.config.get_password().unwrap_or_default()).into_owned();
         for (path, text) in [
             (self.passwords(), format!("*:*:*:*:{}\n", escape_pgpass(&password))),
+            (self.folder.join(REMEMBERED), json!(access).to_string()),
             (self.ca(), trust_intermediates(ca.unwrap_or(""))),
         ] {
             if fs::read_to_string(&path).is_ok_and(|known| known == text) {

@@ -6,6 +6,7 @@
 //! server may be any PostgreSQL.
 
 mod access;
+pub mod compare;
 mod copy;
 mod database;
 mod differences;
@@ -153,6 +154,9 @@ async fn advance(
             follower.suspend().await?;
         }
         leader.open().await?;
+    }
+    if let Err(error) = compare::install_readers(leader).await.and(compare::install_readers(follower).await) {
+        tracing::warn!(%error, "failed to prepare the comparison of the servers");
     }
     let message = match turned {
         Ok(()) => leader.find_trouble().await?,
