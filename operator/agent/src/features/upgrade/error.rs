@@ -17,6 +17,9 @@ pub enum UpgradeError {
     /// pg_upgrade has refused; this is its message.
     #[error("pg_upgrade refuses the data: {0}")]
     Refused(String),
+    /// The check had passed, and the primary was stopped.
+    #[error("pg_upgrade has failed: {0}")]
+    Failed(String),
     #[error(
         "logical replication slots of PostgreSQL before 17 would be lost ({0}): let their consumers catch up, \
          then drop them with pg_drop_replication_slot"

@@ -10,6 +10,7 @@ pub mod pg_upgrade;
 mod refusal;
 pub mod replica_files;
 pub mod server;
+mod size;
 
 use std::{
     path::{Path, PathBuf},

@@ -20,6 +20,7 @@ use super::{
     refusal::{describe_refusal, read_reports},
     replica_files,
     server::PrivateServer,
+    size::Size,
 };
 use crate::{
     base::causes::describe_chain,
@@ -62,7 +63,7 @@ impl Upgrade {
         let _lock = self.volume.lock(File::try_lock_shared)?;
         self.volume.settle()?;
         self.make_next().await?;
-        let looked = self.run_pg_upgrade(&["--check".into()]).await;
+        let looked = self.run_pg_upgrade(&["--check".into()], UpgradeError::Refused).await;
         self.volume.settle()?;
         looked
     }
@@ -93,9 +94,13 @@ impl Upgrade {
         // In pg_upgrade's mode: autovacuum must not change files that the replicas keep.
         old.start(&format!("-b {options}")).await?;
         let pending = observe_pending(&old, slots).await;
+        let size = Size::observe(async |database| old.connect(database).await).await;
         old.stop().await?;
         let record = Record { pending: Some(pending?), ..Record::default() };
-        self.run_pg_upgrade(&[format!("--old-options={options}").into()]).await?;
+        let size = size?;
+        let [old_locks, new_locks] = [data, next].map(|folder| size.render_lock_option(observe_major(folder)));
+        let more = [format!("--old-options={options} {old_locks}").into(), format!("--new-options={new_locks}").into()];
+        self.run_pg_upgrade(&more, UpgradeError::Failed).await?;
         copy_inherited(data, next).map_err(UpgradeError::file("copy settings to", next))?;
         if let Err(error) = stopped_at.and_then(|at| replica_files::keep(next, at)) {
             println!("replicas will need a whole copy: {error}");
@@ -163,7 +168,7 @@ impl Upgrade {
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 
-    async fn run_pg_upgrade(&self, more: &[OsString]) -> Result<(), UpgradeError> {
+    async fn run_pg_upgrade(&self, more: &[OsString], failure: fn(String) -> UpgradeError) -> Result<(), UpgradeError> {
         let program = self.binaries.program("pg_upgrade");
         let mut arguments = vec![
             "--link".into(),
@@ -189,7 +194,7 @@ impl Upgrade {
         let printed = [output.stdout, output.stderr].concat();
         let mut reports = Vec::new();
         read_reports(&self.volume.next.join("pg_upgrade_output.d"), &mut reports);
-        Err(UpgradeError::Refused(describe_refusal(&String::from_utf8_lossy(&printed), &reports)))
+        Err(failure(describe_refusal(&String::from_utf8_lossy(&printed), &reports)))
     }
 
     async fn run(&self, program: &str, arguments: &[OsString]) -> Result<String, UpgradeError> {

@@ -2,18 +2,19 @@
 
 use std::{fs, path::Path};
 
-use crate::volume::inherited::read_text;
+use crate::{postgres::binaries::list_errors, volume::inherited::read_text};
 
 /// Lines that are told of each of pg_upgrade's reports.
 const REPORTED: usize = 5;
 const MAX_CHARS: usize = 800;
-/// Where the reason begins in a line of a log. Statements are left out: they can hold passwords.
-const ERRORS: [&str; 4] = ["ERROR:", "FATAL:", "PANIC:", "from TOC entry"];
+/// pg_upgrade stops its server after a failure, so these errors are only a consequence.
+const CONSEQUENCES: [&str; 2] = ["due to administrator command", "the database system is "];
 
 /// The errors in a log of a server, of pg_dump or of pg_restore.
 pub(super) fn read_errors(log: &Path) -> Vec<String> {
-    let find = |line: &str| Some(line.get(ERRORS.iter().find_map(|word| line.find(word))?..)?.to_owned());
-    read_text(log).lines().filter_map(find).collect()
+    let mut errors = list_errors(&read_text(log));
+    errors.retain(|error| !CONSEQUENCES.iter().any(|words| error.contains(words)));
+    errors
 }
 
 /// What pg_upgrade wrote down of what is in its way: names of tables, columns, libraries.
