@@ -197,7 +197,7 @@ fn build_conf_input(
 }
 
 /// Fixed when the data directory was made, by whomever. None where there is no control file to read.
-pub(super) fn observe_segment_bytes(pgdata: &Path) -> Option<u64> {
+pub(crate) fn observe_segment_bytes(pgdata: &Path) -> Option<u64> {
     parse_segment_bytes(&fs::read(pgdata.join("global/pg_control")).ok()?)
 }
 

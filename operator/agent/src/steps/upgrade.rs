@@ -10,7 +10,8 @@ use pgherd_core::{
 use crate::{
     base::{causes::describe_chain, layout::slot_name},
     features::upgrade::{
-        UpgradeError, finish::finish, helper::Errand, meeting_place, run_errand, server::PrivateServer,
+        UpgradeError, finish::finish, helper::Errand, meeting_place, pg_upgrade::read_skip_note, run_errand,
+        server::PrivateServer,
     },
     postgres::{binaries::Binaries, config::observe_major, process::StopMode},
     state::{agent::Agent, error::StepError},
@@ -32,11 +33,12 @@ pub async fn upgrade(agent: &Agent, register: &Register, version: u32) -> Result
     }
     agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
-    agent.board.set_phase(Phase::Initializing, format!("bringing the data to PostgreSQL {version}"));
+    let note = read_skip_note(&meeting_place(&agent.layout)).map(|note| format!("; {note}")).unwrap_or_default();
+    agent.board.set_phase(Phase::Initializing, format!("bringing the data to PostgreSQL {version}{note}"));
     let errand =
         Errand::Upgrade { member: (agent.name_member)(), term: register.term, slots: name_slots(agent, register) };
     let Err(why) = run_errand(&meeting_place(&agent.layout), errand).await else { return Ok(()) };
-    *failure = Some((register.term, why.clone()));
+    *failure = Some((register.term, format!("{why}{note}")));
     // pg_upgrade may have left the old server running in this container.
     agent.server.postgres.stop(StopMode::Immediate, Duration::ZERO).await;
     // The next turn reports the failure, unless it finds the data upgraded.

@@ -16,7 +16,7 @@ use pgherd_core::{
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt};
 
-use super::pg_upgrade::Upgrade;
+use super::{UpgradeError, pg_upgrade::Upgrade};
 use crate::{
     base::{causes::describe_chain, end_signals::EndSignals, file_work::remove_stale},
     postgres::binaries::Binaries,
@@ -26,6 +26,8 @@ use crate::{
 const SOCKET: &str = "next.sock";
 /// The image may have to come first.
 const TIMEOUT: Duration = Duration::from_secs(600);
+/// A rehearsal loads the primary. After a refusal, the next one waits for so many times its duration.
+const REST: u32 = 10;
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
 /// What the agent asks for.
@@ -36,6 +38,8 @@ pub enum Errand {
     Check {
         /// The new major version.
         version: u32,
+        /// The bytes that are left of the memory limit, which both containers share.
+        spare_memory: Option<u64>,
     },
     /// Upgrade the data of the server, which is down.
     Upgrade {
@@ -103,13 +107,14 @@ async fn run_errands(folder: &Path) -> io::Result<()> {
     let socket = folder.join(SOCKET);
     remove_stale(&socket)?;
     let listener = tokio::net::UnixListener::bind(&socket)?;
+    let mut refusal = None;
     loop {
         let (mut stream, _) = listener.accept().await?;
         let mut line = String::new();
         tokio::io::BufReader::new(&mut stream).read_line(&mut line).await?;
         let Ok(errand) = serde_json::from_str::<Errand>(&line) else { continue };
         print!("{line}");
-        let outcome = run(folder, errand).await;
+        let outcome = run(folder, errand, &mut refusal).await;
         let answer = serde_json::to_string(&outcome)? + "\n";
         print!("{answer}");
         if let Err(error) = stream.write_all(answer.as_bytes()).await {
@@ -118,9 +123,10 @@ async fn run_errands(folder: &Path) -> io::Result<()> {
     }
 }
 
-async fn run(folder: &Path, errand: Errand) -> Result<(), String> {
+/// `refusal` is that of the last rehearsal, with the time until which it stands.
+async fn run(folder: &Path, errand: Errand, refusal: &mut Option<(String, Instant)>) -> Result<(), String> {
     let binaries = Binaries::observe().map_err(|error| describe_chain(&error))?;
-    if let Errand::Check { version } = &errand {
+    if let Errand::Check { version, .. } = &errand {
         let found = binaries.observe_major().await.map_err(|error| describe_chain(&error))?.unwrap_or_default();
         if found != *version {
             return Err(format!("the image has PostgreSQL {found}: set spec.image to one with PostgreSQL {version}"));
@@ -128,7 +134,17 @@ async fn run(folder: &Path, errand: Errand) -> Result<(), String> {
     }
     let upgrade = Upgrade { volume: Volume::of(Path::new(paths::PGDATA)), folder: folder.to_owned(), binaries };
     let done = match errand {
-        Errand::Check { .. } => upgrade.check().await,
+        Errand::Check { spare_memory, .. } => {
+            if let Some((why, _)) = refusal.as_ref().filter(|(_, until)| Instant::now() < *until) {
+                return Err(why.clone());
+            }
+            let began = Instant::now();
+            let checked = upgrade.check(spare_memory).await;
+            if let Err(error @ UpgradeError::Rehearsal(_)) = &checked {
+                *refusal = Some((error.to_string(), Instant::now() + REST * began.elapsed()));
+            }
+            checked
+        }
         Errand::Upgrade { member, term, slots } => upgrade.perform(member, term, &slots).await,
     };
     done.map_err(|error| describe_chain(&error))

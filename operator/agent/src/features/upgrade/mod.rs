@@ -8,6 +8,7 @@ pub mod helper;
 pub mod old_programs;
 pub mod pg_upgrade;
 mod refusal;
+mod rehearsal;
 pub mod replica_files;
 pub mod server;
 mod size;
@@ -17,6 +18,7 @@ use std::{
     sync::Arc,
 };
 
+use pgherd_backup::memory::LimitedGroup;
 use pgherd_core::agent_api::{UpgradeAnswer, UpgradeQuestion};
 
 pub use self::error::UpgradeError;
@@ -36,7 +38,10 @@ pub fn meeting_place(layout: &Layout) -> PathBuf {
 pub async fn answer(agent: &Arc<Agent>, question: UpgradeQuestion) -> UpgradeAnswer {
     let (folder, version) = (meeting_place(&agent.layout), question.version);
     let look = Box::pin(async move {
-        match run_errand(&folder, Errand::Check { version }).await {
+        // Unknown use counts as full use.
+        let spare_memory = LimitedGroup::observe()
+            .map(|group| group.observe_used(0).map_or(0, |used| group.limit.saturating_sub(used)));
+        match run_errand(&folder, Errand::Check { version, spare_memory }).await {
             Ok(()) => UpgradeAnswer::Possible,
             Err(why) => UpgradeAnswer::Refused(why),
         }

@@ -18,6 +18,7 @@ use super::{
     finish::{finish, observe_pending},
     old_programs,
     refusal::{describe_refusal, read_reports},
+    rehearsal::{Outcome, rehearse},
     replica_files,
     server::PrivateServer,
     size::Size,
@@ -42,6 +43,14 @@ use crate::{
 /// pg_upgrade keeps the logical slots of this version and later ones, and drops others without a word.
 const KEEPS_SLOTS: u32 = 17;
 
+/// The file in which the last check has left its sentence about a skipped rehearsal.
+const SKIP_NOTE: &str = "rehearsal.skipped";
+
+/// None if the last check has rehearsed the upgrade.
+pub(crate) fn read_skip_note(folder: &Path) -> Option<String> {
+    Some(read_text(&folder.join(SKIP_NOTE))).filter(|note| !note.is_empty())
+}
+
 /// Where, and with what.
 #[derive(Clone, Debug)]
 pub struct Upgrade {
@@ -53,19 +62,30 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// Has pg_upgrade look at the data of a server that runs. Nothing of it stays.
+    /// Has pg_upgrade look at the data of a server that runs, and rehearses the upgrade. Nothing of it stays.
     ///
     /// # Errors
     /// What is in the way.
-    pub async fn check(&self) -> Result<(), UpgradeError> {
+    pub async fn check(&self, spare_memory: Option<u64>) -> Result<(), UpgradeError> {
         self.validate_slots()?;
         self.validate_next_version().await?;
         let _lock = self.volume.lock(File::try_lock_shared)?;
         self.volume.settle()?;
         self.make_next().await?;
-        let looked = self.run_pg_upgrade(&["--check".into()], UpgradeError::Refused).await;
+        let looked = self.check_with_next(spare_memory).await;
         self.volume.settle()?;
         looked
+    }
+
+    async fn check_with_next(&self, spare_memory: Option<u64>) -> Result<(), UpgradeError> {
+        self.run_pg_upgrade(&["--check".into()], UpgradeError::Refused).await?;
+        let note = match rehearse(&self.volume.data, &self.server(&self.volume.next), spare_memory).await? {
+            Ok(()) => String::new(),
+            Err(Outcome::Skipped(why)) => format!("the upgrade was not rehearsed, because {why}"),
+            Err(Outcome::Refused(why)) => return Err(UpgradeError::Rehearsal(why)),
+        };
+        let path = self.folder.join(SKIP_NOTE);
+        fs::write(&path, note).map_err(UpgradeError::file("write", &path))
     }
 
     /// Upgrades the data of a server that was stopped cleanly. Afterwards the data directory is `member`, was promoted in `term`, and keeps WAL in these `slots`.
@@ -96,7 +116,11 @@ impl Upgrade {
         let pending = observe_pending(&old, slots).await;
         let size = Size::observe(async |database| old.connect(database).await).await;
         old.stop().await?;
-        let record = Record { pending: Some(pending?), ..Record::default() };
+        let record = Record {
+            pending: Some(pending?),
+            warnings: Vec::from_iter(read_skip_note(&self.folder)),
+            ..Record::default()
+        };
         let size = size?;
         let [old_locks, new_locks] = [data, next].map(|folder| size.render_lock_option(observe_major(folder)));
         let more = [format!("--old-options={options} {old_locks}").into(), format!("--new-options={new_locks}").into()];

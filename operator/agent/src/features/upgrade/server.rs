@@ -21,12 +21,13 @@ use crate::{
         binaries::Binaries,
         process::reset_mode,
         sql::{Session, SqlError},
+        stray::postmaster,
     },
     volume::inherited::read_text,
 };
 
 /// Part of a socket's name; nothing listens on the network.
-const PORT: u16 = 5433;
+pub(super) const PORT: u16 = 5433;
 /// A start or a stop is given up after so long without progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(3600);
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -99,6 +100,15 @@ impl PrivateServer<'_> {
         self.control("stop", &[]).await
     }
 
+    /// Stops it at once, if it runs. Its data is of no use afterwards.
+    pub(super) async fn discard(&self) -> Result<(), UpgradeError> {
+        if postmaster(self.data).is_none() {
+            Ok(())
+        } else {
+            self.control("stop", &["--mode=immediate".as_ref()]).await
+        }
+    }
+
     pub(super) async fn connect(&self, database: &str) -> Result<Session, SqlError> {
         Session::connect(self.folder, PORT, database, TIMEOUT).await
     }
@@ -123,7 +133,7 @@ impl PrivateServer<'_> {
         Err(UpgradeError::Server { action, why: read_errors(&self.log()).pop().unwrap_or_else(printed) })
     }
 
-    fn log(&self) -> PathBuf {
+    pub(super) fn log(&self) -> PathBuf {
         self.folder.join("private.log")
     }
 }
