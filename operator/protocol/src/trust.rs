@@ -4,6 +4,7 @@ mod clients;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
+use sha2::{Digest, Sha256};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 pub use self::clients::trust_for_clients;
@@ -26,6 +27,15 @@ pub fn trust_intermediates(authorities: &str) -> String {
         }
     }
     marked + authorities
+}
+
+/// Instances and poolers answer a `GET` of this path with the [`fingerprint`] of what they use.
+pub const CERTIFICATES_PATH: &str = "/v1/certificates";
+
+/// Stands for the trusted CAs and a client certificate. Each stage of a CA's replacement changes one of the two.
+#[must_use]
+pub fn fingerprint(authorities: &[u8], certificate: &[u8]) -> String {
+    hex::encode(Sha256::new().chain_update(authorities).chain_update(certificate).finalize())
 }
 
 fn render_pem(label: &str, der: &[u8]) -> String {

@@ -27,6 +27,7 @@ use pgherd_core::{
     cluster::failsafe::PeerPromise,
     postgres::roles::{RolesReport, RolesRequest, tenants},
 };
+use pgherd_protocol::trust::CERTIFICATES_PATH;
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
@@ -52,7 +53,7 @@ use crate::{
     lease::promise_book::PromiseError,
     network::{
         plain::bind_any,
-        tls::{build_server_config, parse_common_name},
+        tls::{build_server_config, parse_common_name, parse_issuer, read_withdrawn_issuer},
     },
     state::agent::Agent,
     steps::{
@@ -90,6 +91,13 @@ pub async fn serve_on(agent: Arc<Agent>, listener: TcpListener, certificates: &m
     let folder = agent.layout.tls();
     let mut acceptor = None;
     loop {
+        let (stream, _) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                tracing::warn!(error = %error, "failed to accept a connection");
+                return;
+            }
+        };
         if acceptor.is_none() || certificates.has_changed().unwrap_or_default() {
             certificates.mark_unchanged();
             match build_server_config(&folder) {
@@ -99,13 +107,6 @@ pub async fn serve_on(agent: Arc<Agent>, listener: TcpListener, certificates: &m
                 }
             }
         }
-        let (stream, _) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::warn!(error = %error, "failed to accept a connection");
-                return;
-            }
-        };
         if let Err(error) = set_user_timeout(&stream, USER_TIMEOUT_MS) {
             tracing::debug!(error = %error, "no bound for what a client does not acknowledge");
         }
@@ -113,18 +114,29 @@ pub async fn serve_on(agent: Arc<Agent>, listener: TcpListener, certificates: &m
             tracing::debug!(error = %error, "answers may wait for the client's acknowledgement");
         }
         let Some(acceptor) = acceptor.clone() else { continue };
-        drop(tokio::spawn(serve_connection(acceptor, stream, Arc::clone(&agent))));
+        drop(tokio::spawn(serve_connection(acceptor, stream, Arc::clone(&agent), certificates.clone())));
     }
 }
 
-async fn serve_connection(acceptor: TlsAcceptor, stream: TcpStream, agent: Arc<Agent>) {
+async fn serve_connection(
+    acceptor: TlsAcceptor,
+    stream: TcpStream,
+    agent: Arc<Agent>,
+    mut certificates: watch::Receiver<u64>,
+) {
     let Ok(Ok(stream)) = timeout(HANDSHAKE, acceptor.accept(stream)).await else { return };
     let chain = stream.get_ref().1.peer_certificates();
     let Some(name) = chain.and_then(|chain| chain.first()).and_then(parse_common_name) else { return };
+    let (issuer, folder) = (chain.and_then(|chain| chain.first()).and_then(parse_issuer), agent.layout.tls());
+    let is_withdrawn =
+        |_: &u64| issuer.is_some() && read_withdrawn_issuer(&folder).is_ok_and(|withdrawn| withdrawn == issuer);
     let service = TowerToHyperService::new(build_router(agent, name));
-    let connection = auto::Builder::new(TokioExecutor::new());
-    if let Err(error) = connection.http1_only().serve_connection(TokioIo::new(stream), service).await {
-        tracing::debug!(error = %error, "a connection ended early");
+    let connection = auto::Builder::new(TokioExecutor::new()).http1_only();
+    tokio::select! {
+        served = connection.serve_connection(TokioIo::new(stream), service) => if let Err(error) = served {
+            tracing::debug!(error = %error, "a connection ended early");
+        },
+        true = async { certificates.wait_for(is_withdrawn).await.is_ok() } => tracing::info!("closed a connection of the withdrawn CA"),
     }
 }
 
@@ -132,6 +144,10 @@ async fn serve_connection(acceptor: TlsAcceptor, stream: TcpStream, agent: Arc<A
 pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
     Router::new()
         .route("/v1/status", get(show_status))
+        .route(
+            CERTIFICATES_PATH,
+            get(async |State(agent): State<Arc<Agent>>| Json(agent.certificates.borrow().clone())),
+        )
         .route("/v1/changes", post(await_change))
         .route("/v1/seal", post(post_seal))
         .route("/v1/vouch", post(post_promise))

@@ -1,5 +1,6 @@
 //! The optional features. The spec turns each of them on or off.
 
+pub mod certificates;
 pub mod memory_guard;
 pub mod migration;
 pub mod pooler;

@@ -10,9 +10,11 @@ use std::{
 };
 
 use pgherd_backup::replication::tls::PostgresTls;
-use pgherd_core::agent_api::paths::{CLIENT_CA, SERVER_CA};
+use pgherd_core::agent_api::paths::{CLIENT_CA, SERVER_CA, WITHDRAWN_CA};
+use pgherd_protocol::trust::fingerprint;
 use rustls::{ClientConfig, RootCertStore, ServerConfig, crypto::ring, server::WebPkiClientVerifier};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
+use x509_parser::objects::{oid_registry, oid2abbrev};
 
 use crate::base::{causes::describe_chain, file_work::remove_stale};
 
@@ -60,6 +62,12 @@ pub fn apply_certificates(source: &Path, target: &Path) -> Result<bool, TlsError
     // The configuration may name this file before the Secret has it, and PostgreSQL would not start.
     let (_, of_clients) = read(if source.join(CLIENT_CA).try_exists().unwrap_or(true) { CLIENT_CA } else { "ca.crt" })?;
     files.push((CLIENT_CA.to_owned(), of_clients));
+    files.push(match read(WITHDRAWN_CA) {
+        Err(TlsError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+            (WITHDRAWN_CA.to_owned(), Vec::new())
+        }
+        withdrawn => withdrawn?,
+    });
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(target);
     made.map_err(|source| TlsError::Io { action: "create", path: target.to_owned(), source })?;
     let mut changed = false;
@@ -118,6 +126,36 @@ pub fn build_server_config(folder: &Path) -> Result<Arc<ServerConfig>, TlsError>
         .with_single_cert(read_chain(folder.join("tls.crt"))?, read_key(folder.join("tls.key"))?)
         .map_err(unusable)?;
     Ok(Arc::new(config))
+}
+
+/// A server side for anybody, which a pooler uses.
+pub(crate) fn build_open_server_config(folder: &Path) -> Result<Arc<ServerConfig>, TlsError> {
+    let builder =
+        ServerConfig::builder_with_provider(Arc::new(ring::default_provider())).with_safe_default_protocol_versions();
+    let (chain, key) = (read_chain(folder.join("tls.crt"))?, read_key(folder.join("tls.key"))?);
+    builder
+        .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
+        .map(Arc::new)
+        .map_err(unusable)
+}
+
+/// The fingerprint of the CAs in this folder and of the client certificate with this name.
+pub(crate) fn read_fingerprint(folder: &Path, certificate: &str) -> io::Result<String> {
+    Ok(fingerprint(&fs::read(folder.join(SERVER_CA))?, &fs::read(folder.join(certificate))?))
+}
+
+/// The name of the CA that was replaced last, if there is one. It has signed itself.
+pub(crate) fn read_withdrawn_issuer(folder: &Path) -> Result<Option<String>, TlsError> {
+    Ok(read_chain(folder.join(WITHDRAWN_CA))?.first().and_then(parse_issuer))
+}
+
+/// The issuer of a certificate as `pg_stat_ssl` writes it, such as `/CN=name`.
+pub(crate) fn parse_issuer(certificate: &CertificateDer<'_>) -> Option<String> {
+    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    let parts = parsed.issuer().iter_attributes();
+    parts
+        .map(|part| Some(format!("/{}={}", oid2abbrev(part.attr_type(), oid_registry()).ok()?, part.as_str().ok()?)))
+        .collect()
 }
 
 /// By which this instance knows others, and they know it.

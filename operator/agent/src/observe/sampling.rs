@@ -1,4 +1,4 @@
-//! The small tasks that feed the agent: sampling PostgreSQL, proving the disk, copying certificates. They observe and
+//! The small tasks that feed the agent: sampling PostgreSQL, and proving the disk. They observe and
 //! publish; none of them changes what the server is.
 
 use std::{
@@ -12,14 +12,10 @@ use std::{
 
 use nix::errno::Errno;
 use pgherd_core::agent_api::VolumeFault;
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 
 use crate::{
     base::{file_work, layout::Layout},
-    network::tls::apply_certificates,
     observe::health::{own_access::AccessWatch, replay::LagWatch},
     postgres::{interface::LocalSession, own_access::OwnAccess, probe::Sample, sql::SqlError},
     state::{agent::Agent, server::Server, status},
@@ -180,28 +176,4 @@ fn prove_disk(path: &Path) -> io::Result<()> {
     file.seek(SeekFrom::Start(0))?;
     file.write_all(&[0x5A; 4096])?;
     file.sync_data()
-}
-
-/// Copies changed certificates, tells PostgreSQL and whoever watches `changed`; never ends.
-pub async fn keep_certificates(agent: Arc<Agent>, changed: watch::Sender<u64>) {
-    loop {
-        let changed_at_ms = [&agent.layout.app, &agent.layout.tls_source].map(|mount| observe_change(mount));
-        agent.board.update(|status| status.secrets_changed_at_ms = changed_at_ms.into_iter().max().flatten());
-        sleep(Duration::from_secs(5)).await;
-        match apply_certificates(&agent.layout.tls_source, &agent.layout.tls()) {
-            Ok(true) => {
-                tracing::info!("the certificates changed");
-                agent.server.postgres.reload().await;
-                changed.send_modify(|version| *version += 1);
-            }
-            Ok(false) => {}
-            Err(error) => tracing::warn!(error = %error, "failed to read the new certificates; keeping the last ones"),
-        }
-    }
-}
-
-/// The kubelet changes a mounted Secret by a new link `..data`. The mount's own time also moves when nothing changes.
-fn observe_change(mount: &Path) -> Option<i64> {
-    let changed_at = mount.join("..data").symlink_metadata().ok()?.modified().ok()?;
-    Some(jiff::Timestamp::try_from(changed_at).ok()?.as_millisecond())
 }

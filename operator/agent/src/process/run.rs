@@ -23,7 +23,7 @@ use crate::{
         status_board::Board,
         tasks::Tasks,
     },
-    features::{memory_guard, warming},
+    features::{certificates::keep_certificates, memory_guard, warming},
     lease::{
         fencer::Fencer,
         holding::Lease,
@@ -36,7 +36,7 @@ use crate::{
     observe::{
         catalog, health, metrics,
         postmaster_watch::keep_connecting,
-        sampling::{keep_certificates, keep_proving_the_disk, keep_sampling},
+        sampling::{keep_proving_the_disk, keep_sampling},
         slowness, work,
     },
     postgres::{local::LocalPostgres, parameters::accept_parameters},

@@ -88,6 +88,8 @@ pub struct Agent {
     pub kept_orphans: tokio::sync::Mutex<BTreeSet<PathBuf>>,
     /// Held while databases move between this and another server.
     pub migrating: tokio::sync::Mutex<Option<MigrationWork>>,
+    /// The fingerprint of the certificates that are in use. Empty until that is known.
+    pub certificates: watch::Sender<String>,
     /// What an instance of a standby cluster knows of the source's archive.
     pub source_watch: tokio::sync::Mutex<SourceWatch>,
     pub warming: WarmingState,
@@ -137,6 +139,7 @@ impl Agent {
             upgrade_failure: tokio::sync::Mutex::default(),
             kept_orphans: tokio::sync::Mutex::default(),
             migrating: tokio::sync::Mutex::new(None),
+            certificates: watch::Sender::default(),
             source_watch: tokio::sync::Mutex::default(),
             warming: WarmingState::default(),
             wake: Notify::new(),

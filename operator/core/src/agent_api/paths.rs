@@ -19,6 +19,8 @@ pub const TLS: &str = "/etc/pgherd/tls";
 pub const SERVER_CA: &str = "server-ca.crt";
 /// In that folder, with `spec.tls.clientCaSecretRef`: the CAs by which PostgreSQL verifies clients. Agents never trust them.
 pub const CLIENT_CA: &str = "client-ca.crt";
+/// In that folder, after the CA was replaced: the former CA. Sessions that it has authenticated must end.
+pub const WITHDRAWN_CA: &str = "withdrawn-ca.crt";
 /// The ConfigMap with [`super::PoolerConfig`] as `pooler.json`.
 pub const POOLER_CONFIG: &str = "/etc/pgherd/pooler/pooler.json";
 /// `tls.crt` and `tls.key` that a pooler shows its clients.

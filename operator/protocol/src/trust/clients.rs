@@ -27,7 +27,7 @@ const EXCLUDED_SUBTREES: u8 = 0xa1;
 const EXTENSIONS: u8 = 0xa3;
 const DIRECTORY_NAME: u8 = 0xa4;
 
-/// PostgreSQL's `ssl_ca_file`: the cluster's `own` CA, and the `given` ones with the constraint. All are PEM.
+/// PostgreSQL's `ssl_ca_file`: the cluster's `own` CAs, and the `given` ones with the constraint. All are PEM.
 ///
 /// # Errors
 /// What is wrong with `given`.
@@ -35,8 +35,8 @@ pub fn trust_for_clients(own: &[u8], given: &[u8]) -> Result<Vec<u8>, String> {
     let unreadable = || "holds no certificate, or a damaged one".to_owned();
     let given: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(given).collect();
     let given = given.ok().filter(|given| !given.is_empty()).ok_or_else(unreadable)?;
-    let own_der = CertificateDer::from_pem_slice(own).ok();
-    let own_ca = own_der.as_ref().and_then(|der| X509Certificate::from_der(der).ok());
+    let read_subject = |der: CertificateDer<'_>| Some(X509Certificate::from_der(&der).ok()?.1.subject().to_string());
+    let own_subjects: Vec<String> = CertificateDer::pem_slice_iter(own).flatten().filter_map(read_subject).collect();
     let mut text = String::new();
     for der in &given {
         let (_, parsed) = X509Certificate::from_der(der).map_err(|_| unreadable())?;
@@ -47,7 +47,7 @@ pub fn trust_for_clients(own: &[u8], given: &[u8]) -> Result<Vec<u8>, String> {
             ));
         }
         // A constrained copy of the cluster's own CA would lock the replicas out.
-        if own_ca.as_ref().is_some_and(|(_, own)| own.subject().to_string() == parsed.subject().to_string()) {
+        if own_subjects.contains(&parsed.subject().to_string()) {
             continue;
         }
         let constrained = constrain(der).ok_or_else(unreadable)?;

@@ -1,6 +1,7 @@
 //! `pgherd pooler`: process 1 of a pooler's container. It runs PgBouncer and leads it to the primary, by what the register says. While nobody is
 //! primary, and while the role moves, clients wait instead of failing. The pooler of the replicas leads to those instead.
 
+mod api;
 pub mod console;
 mod pause;
 mod peers;
@@ -50,6 +51,7 @@ use crate::{
         tasks::{Restarts, Tasks},
     },
     lease::{kubernetes::KubernetesRegister, store::RegisterStore},
+    network::tls::read_fingerprint,
 };
 
 /// The register and the files are looked at this often, also without a hint that something changed.
@@ -89,12 +91,14 @@ async fn serve() -> io::Result<ExitCode> {
     let mut tasks = Tasks::on(&Handle::current(), &Restarts::default());
     tasks.keep("peer-watch", &(maps, own_map, listed), |(maps, name, listed)| watch_peers(maps, name, listed));
     tasks.keep("lease-watch", &register, |register| async move { register.watch().await });
+    let (loaded, fingerprint) = watch::channel(String::new());
+    tasks.keep("api", &fingerprint, api::serve);
     let folder = Path::new(paths::RUN).join("pooler");
     fs::create_dir_all(&folder)?;
     let mut end = pin!(await_end(signals, folder.clone()));
     let (mut relays, mut replicas) = (Relays::default(), Replicas::default());
     let mut pooler =
-        Pooler { pod, folder, leads_to: None, written: None, child: None, pause: None, pools_sessions: false };
+        Pooler { pod, folder, leads_to: None, written: None, loaded, child: None, pause: None, pools_sessions: false };
     let (mut known, mut is_current) = (Register::default(), false);
     loop {
         let listed = peers.borrow_and_update().clone();
@@ -159,6 +163,8 @@ struct Pooler {
     leads_to: Option<String>,
     /// What PgBouncer has read.
     written: Option<(String, Certificates)>,
+    /// The fingerprint of the certificates that PgBouncer has accepted.
+    loaded: watch::Sender<String>,
     child: Option<Child>,
     pause: Option<Pause>,
     /// PgBouncer runs in mode `session`.
@@ -212,6 +218,7 @@ impl Pooler {
         fs::write(self.folder.join(settings::FILE), &wanted.0)?;
         let was_paused = self.pause.take().is_some_and(Pause::end);
         self.pools_sessions = config.pool_mode == "session";
+        let mut is_accepted = true;
         if self.child.is_none() {
             self.child = Some(start_pgbouncer(&self.folder).await?);
         } else {
@@ -219,12 +226,16 @@ impl Pooler {
                 // It has read where to lead, and keeps the certificate that it had. A restart would fail on the same files.
                 Err(error) if error.as_db_error().is_some() => {
                     tracing::error!(error = %describe_chain(&error), "PgBouncer refuses a parameter or the certificate of spec.pooler");
+                    is_accepted = false;
                 }
                 reloaded => reloaded.map_err(io::Error::other)?,
             }
             if was_paused && let Err(error) = run_on_console(&self.folder, "RESUME").await {
                 tracing::warn!(error = %describe_chain(&error), "failed to have clients go on");
             }
+        }
+        if is_accepted {
+            self.loaded.send_replace(read_fingerprint(&self.folder, "pooler.crt")?);
         }
         match config.target {
             PoolerTarget::Primary => tracing::info!(cluster = config.cluster, pod, "clients are led to the primary"),
