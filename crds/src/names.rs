@@ -44,6 +44,11 @@ pub mod keys {
     pub const RESULT: &str = "pgherd.dev/result";
     /// Annotation on a PostgresCluster: `now` restarts all instances, one by one and the primary last. Removed likewise. On pods: when that was asked for.
     pub const RESTART: &str = "pgherd.dev/restart";
+    /// Annotation on a PostgresCluster: a new `NAME` begins to replace the CA, and `NAME/confirmed` says that the clients trust both CAs.
+    /// It may stay on the object.
+    pub const REPLACE_CA: &str = "pgherd.dev/replace-ca";
+    /// Annotation on pods: the certificates that they are to use. A kubelet brings a changed Secret at once to a pod that changes.
+    pub const CERTIFICATES: &str = "pgherd.dev/certificates";
     /// Annotation on a PostgresCluster: the last undos as JSON. The plugin writes it, and shows it in `history`.
     pub const UNDOS: &str = "pgherd.dev/undos";
     /// Annotation on pods: the configuration that they are to read. A kubelet brings a changed ConfigMap at once to a pod that changes.
@@ -60,6 +65,8 @@ pub mod keys {
     pub const NAME: &str = "app.kubernetes.io/name";
 }
 
+/// The end of a value of [`keys::REPLACE_CA`] that confirms a replacement.
+pub const CA_CONFIRMED: &str = "/confirmed";
 /// Value of [`keys::ROLE`] on the primary.
 pub const ROLE_PRIMARY: &str = "primary";
 /// Value of [`keys::ROLE`] on a replica.

@@ -317,6 +317,12 @@ reasons! {
     AppSecretIncomplete | CertificateUnusable => NeedsYou, "a Secret can't be used", "`kubectl edit secret NAME`";
     CertificateExpiring | CertificateExpired => NeedsYou, "a certificate or a CA expires soon, or has expired",
         "renew it in the Secret that the message names: `kubectl edit secret NAME`", "tls.md#when-a-certificate-expires";
+    CaReplacing | Publishing | Reissuing | Withdrawing => Lengthy, "the CA is being replaced, and the message says what the next stage waits for",
+        "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "tls.md#replace-the-ca";
+    CaAwaitsConfirmation | AwaitingConfirmation => Notice, "the cluster trusts the old and the new CA, and still uses the certificates of the old one",
+        "give the new `ca.crt` to the clients that verify the server, and then go on: `kubectl pgherd replace-ca CLUSTER --finish`", "tls.md#replace-the-ca";
+    CaNeedsRestart => NeedsYou, "the CA can't be replaced while an instance runs an earlier pgherd",
+        "restart the instances: `kubectl pgherd restart CLUSTER`", "tls.md#replace-the-ca";
     UnusableCertificateAuthority => NeedsYou, "the cluster's certificate authority is damaged",
         "restore its Secret, or have pgherd create a new authority: `kubectl delete secret CLUSTER-ca CLUSTER-tls`";
     PoolerVulnerable => Notice, "a pooler runs a PgBouncer in which a client can act as another role",

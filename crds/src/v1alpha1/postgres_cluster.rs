@@ -2,6 +2,7 @@
 
 mod backup_config;
 mod bootstrap;
+mod ca_replacement;
 mod deletion;
 mod migration;
 mod mirror;
@@ -30,13 +31,14 @@ pub use self::{
     bootstrap::{
         BootstrapSpec, Initdb, LocaleProvider, Recovery, RecoveryEncryption, RecoverySource, RestoreSpec, Target,
     },
+    ca_replacement::CaReplacementStatus,
     deletion::ClusterDeletionPolicy,
     migration::{Migration, MigrationSource, MigrationStatus, WritesGo},
     mirror::{Mirror, MirrorStatus},
     monitoring::{Monitoring, QueriesSource},
     network_policy::{AddressBlock, NetworkClient, NetworkPolicySettings},
     phases::{
-        MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, StandbyPhase, SwitchoverPhase,
+        CaPhase, MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, StandbyPhase, SwitchoverPhase,
         UpgradePhase,
     },
     platform::{DisruptionBudget, JobSettings, RunAs},

@@ -150,6 +150,15 @@ pub(crate) enum Verb {
     /// Restart the instances one by one, the primary last
     #[command(after_help = "Example:\n  kubectl pgherd restart shop")]
     Restart(Change),
+    /// Replace the certificate authority without an outage
+    #[command(after_help = "Examples:\n  kubectl pgherd replace-ca shop\n  kubectl pgherd replace-ca shop --finish")]
+    ReplaceCa {
+        #[command(flatten)]
+        change: Change,
+        /// The clients trust both CAs: change the certificates, and drop the old CA
+        #[arg(long)]
+        finish: bool,
+    },
     /// Give a replica a new copy of the data
     #[command(after_help = "Example:\n  kubectl pgherd rebuild shop shop-2")]
     Rebuild {

@@ -105,6 +105,7 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
         Some(Verb::Backups(cluster)) => verbs::backups::run(session.await?, &cluster.name).await,
         Some(Verb::History(cluster)) => verbs::history::run(session.await?, &cluster.name).await,
         Some(Verb::Compare(cluster)) => verbs::compare::run(session.await?, &cluster.name).await,
+        Some(Verb::ReplaceCa { change, finish }) => verbs::replace_ca::run(session.await?, change, *finish).await,
         Some(Verb::Restart(change)) => verbs::restart::run(session.await?, change).await,
         Some(Verb::TakeOver(call)) => take_over::run(session.await?, call).await,
         Some(Verb::List { all_namespaces }) => show::list(session.await?, cli.all_namespaces || *all_namespaces).await,

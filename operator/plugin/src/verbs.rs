@@ -13,6 +13,7 @@ pub(crate) mod look;
 pub(crate) mod move_primary;
 pub(crate) mod psql;
 pub(crate) mod rebuild;
+pub(crate) mod replace_ca;
 pub(crate) mod report;
 pub(crate) mod restart;
 pub(crate) mod restore;

@@ -99,6 +99,8 @@ phases! {
     UpgradePhase: Pending | Checking | Refused | Stopping | Upgrading | Starting | Completed | Failed | Cancelled;
     /// How far a standby is.
     StandbyPhase: Following | Promoting | Promoted;
+    /// How far the replacement of the CA is.
+    CaPhase: Publishing | AwaitingConfirmation | Reissuing | Withdrawing | Completed;
     /// How far a migration is.
     MigrationPhase: Pending | Refused | Copying | Following | Leading | Completed | Cancelled;
 }

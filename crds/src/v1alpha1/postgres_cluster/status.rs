@@ -150,6 +150,9 @@ pub struct PostgresClusterStatus {
     /// When each certificate and CA of the cluster expires.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<CertificateStatus>,
+    /// The last replacement of the cluster's CA.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_replacement: Option<super::CaReplacementStatus>,
     /// The operator that wrote this status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator: Option<OperatorStatus>,

@@ -23,7 +23,10 @@ use pgherd_core::{
     },
     postgres::roles::{RolesReport, RolesRequest},
 };
-use pgherd_protocol::client::{Connection, describe_refusal, read_answer};
+use pgherd_protocol::{
+    client::{Connection, describe_refusal, read_answer},
+    trust::CERTIFICATES_PATH,
+};
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use serde::{Serialize, de::DeserializeOwned};
@@ -229,6 +232,11 @@ impl AgentClient {
         let status: InstanceStatus = self.call(agent, Method::GET, "/v1/status", Bytes::new(), STATUS_TIMEOUT).await?;
         check_pod(agent, &status.pod)?;
         Ok(status)
+    }
+
+    /// The fingerprint of the certificates that an instance or a pooler uses, within 1 s.
+    pub async fn certificates(&self, pod: &AgentAddress) -> Result<String, AgentCallError> {
+        self.call(pod, Method::GET, CERTIFICATES_PATH, Bytes::new(), STATUS_TIMEOUT).await
     }
 
     /// `POST /v1/changes`: the digest of its status, once that is another than `known` or the heartbeat is due.

@@ -2,6 +2,7 @@
 //! valid is never written again; a password is generated once.
 
 mod certificates;
+mod replacement;
 
 use jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
@@ -27,6 +28,8 @@ use crate::{clock::Now, context::Context, kubernetes::agent_client::OperatorIden
 const RECHECK_MS: u64 = 30_000;
 /// The same while nothing happens to the cluster. Its agents tell when a Secret that they mount has changed.
 const RECHECK_AT_REST_MS: u64 = 600_000;
+/// The same while the replacement of the CA waits for something that passes by itself.
+const RECHECK_REPLACING_MS: u64 = 2_000;
 /// Characters of a password, each of 62.
 const PASSWORD_LENGTH: usize = 32;
 
@@ -68,6 +71,8 @@ pub struct SecretsMemory {
     generation: i64,
     /// The poolers of a standby begin with its promotion, which changes no generation.
     poolers: usize,
+    /// An annotation changes no generation either.
+    replace_ca: Option<String>,
     /// They were checked, and nothing has happened since.
     is_quiet: bool,
     pub report: SecretsReport,
@@ -76,7 +81,12 @@ pub struct SecretsMemory {
 impl SecretsMemory {
     /// When they are looked at again, in milliseconds of the monotonic clock.
     pub(super) fn due_at_ms(&self) -> u64 {
-        self.checked_at_ms + if self.is_quiet { RECHECK_AT_REST_MS } else { RECHECK_MS }
+        self.checked_at_ms
+            + match self.report.certificates.replacement {
+                Some((_, Some(Reason::CaReplacing))) => RECHECK_REPLACING_MS,
+                _ if self.is_quiet => RECHECK_AT_REST_MS,
+                _ => RECHECK_MS,
+            }
     }
 
     /// Something has happened that may bear on them.
@@ -114,7 +124,9 @@ pub async fn apply_secrets(
     now: Now,
 ) -> Result<Secured, SecretsError> {
     let wanted = (cluster.generation, cluster.poolers.len());
-    let is_recent = (memory.generation, memory.poolers) == wanted && now.monotonic_ms < memory.due_at_ms();
+    let is_recent = (memory.generation, memory.poolers) == wanted
+        && memory.replace_ca == cluster.requests.replace_ca
+        && now.monotonic_ms < memory.due_at_ms();
     if let Some(known) = memory.known.as_ref().filter(|_| is_recent || cluster.suspended) {
         return Ok(known.clone());
     }
@@ -145,6 +157,7 @@ pub async fn apply_secrets(
     memory.known = Some(secured.clone());
     memory.checked_at_ms = now.monotonic_ms;
     (memory.generation, memory.poolers) = wanted;
+    memory.replace_ca.clone_from(&cluster.requests.replace_ca);
     Ok(secured)
 }
 

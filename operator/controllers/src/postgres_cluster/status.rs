@@ -115,6 +115,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         backup: mirror::add_mirror(window::restorable_window(&input), input.mirror),
         unhealthy_schedule: schedules::find_unhealthy(&input).map(|(name, ..)| name),
         certificates: certificates::list_certificates(&input),
+        ca_replacement: input.secrets.certificates.replacement.as_ref().map(|(status, _)| status.clone()),
         members,
         operator: published.operator.clone(),
     }

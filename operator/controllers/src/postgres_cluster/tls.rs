@@ -6,11 +6,15 @@
 pub mod choice;
 pub mod expiry;
 pub mod given;
+pub mod replacement;
 
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use jiff::Timestamp;
-use pgherd_core::agent_api::{OPERATOR_CN, POOLER_ROLE, REPLICATION_ROLE, paths::SERVER_CA};
+use pgherd_core::agent_api::{
+    OPERATOR_CN, POOLER_ROLE, REPLICATION_ROLE,
+    paths::{SERVER_CA, WITHDRAWN_CA},
+};
 use pgherd_crds::names;
 use pgherd_protocol::trust::trust_intermediates;
 use rcgen::{
@@ -33,8 +37,8 @@ pub const CA_CRT: &str = "ca.crt";
 const CA_KEY: &str = "ca.key";
 const OPERATOR: [&str; 2] = ["operator.crt", "operator.key"];
 pub const SERVER: [&str; 2] = ["tls.crt", "tls.key"];
-const REPLICATION: [&str; 2] = ["replication.crt", "replication.key"];
-const POOLER: [&str; 2] = ["pooler.crt", "pooler.key"];
+pub const REPLICATION: [&str; 2] = ["replication.crt", "replication.key"];
+pub const POOLER: [&str; 2] = ["pooler.crt", "pooler.key"];
 
 /// Certificates can't be made or read.
 #[derive(Debug, thiserror::Error)]
@@ -109,7 +113,7 @@ pub fn plan_certificates(
             check_ca(data)?;
             data.clone()
         }
-        None => make_ca(wanted.cluster, wanted.namespace, now)?,
+        None => make_ca(&format!("pgherd CA of {}/{}", wanted.namespace, wanted.cluster), now)?,
     };
     let issuer = issuer(&ca)?;
     let ca_pem = ca.get(CA_CRT).cloned().unwrap_or_default();
@@ -117,8 +121,12 @@ pub fn plan_certificates(
         insert_leaf(&mut ca, OPERATOR, &issuer, Leaf::client(OPERATOR_CN), now)?;
     }
     // A certificate that was signed by another CA is worth nothing, whatever its dates say.
-    let mut tls = tls.filter(|data| data.get(CA_CRT) == Some(&ca_pem)).cloned().unwrap_or_default();
-    tls.insert(CA_CRT.to_owned(), ca_pem.clone());
+    let knows_ca = |data: &&SecretData| {
+        data.get(CA_CRT).is_some_and(|known| known.starts_with(&ca_pem) || known.ends_with(&ca_pem))
+    };
+    let (mut tls, trusted) = (tls.filter(knows_ca).cloned().unwrap_or_default(), replacement::join_trusted(&ca));
+    tls.insert(CA_CRT.to_owned(), trusted.clone());
+    tls.extend(ca.get(WITHDRAWN_CA).map(|withdrawn| (WITHDRAWN_CA.to_owned(), withdrawn.clone())));
     let given = match &wanted.server {
         ServerCertificate::Given(given) => {
             let of_server = given.iter().filter(|(key, _)| SERVER.contains(&key.as_str()));
@@ -131,7 +139,8 @@ pub fn plan_certificates(
         }
         ServerCertificate::Made(_) | ServerCertificate::Kept => None,
     };
-    let authorities = join_authorities([Some(&ca_pem), given, tls.get(SERVER_CA)].into_iter().flatten(), now);
+    let authorities = join_authorities([Some(&trusted), given, tls.get(SERVER_CA)].into_iter().flatten(), now);
+    let authorities = authorities.replace(&join_authorities(ca.get(WITHDRAWN_CA).into_iter(), now), "");
     // The operator asks servers as well, and reads this Secret alone.
     ca.insert(SERVER_CA.to_owned(), authorities.clone().into_bytes());
     tls.insert(SERVER_CA.to_owned(), trust_intermediates(&authorities).into_bytes());
@@ -158,7 +167,7 @@ pub fn sign_by_other(
     if !is_fresh(&signed, SERVER, hosts, &ca_pem, now) {
         insert_leaf(&mut signed, SERVER, &issuer(ca)?, Leaf::server(cluster, hosts), now)?;
     }
-    signed.insert(CA_CRT.to_owned(), ca_pem);
+    signed.insert(CA_CRT.to_owned(), replacement::join_trusted(ca));
     Ok(signed)
 }
 
@@ -219,11 +228,11 @@ fn issuer(data: &SecretData) -> Result<Issuer<'static, KeyPair>, TlsError> {
     Issuer::from_ca_cert_pem(pem_text(data, CA_CRT)?, key).map_err(unusable(CA_CRT))
 }
 
-fn make_ca(cluster: &str, namespace: &str, now: Timestamp) -> Result<SecretData, TlsError> {
+fn make_ca(name: &str, now: Timestamp) -> Result<SecretData, TlsError> {
     let key = KeyPair::generate().map_err(TlsError::Generate)?;
     let mut params = CertificateParams::default();
     set_validity(&mut params, now, CA_LIFE);
-    params.distinguished_name.push(DnType::CommonName, format!("pgherd CA of {namespace}/{cluster}"));
+    params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign, KeyUsagePurpose::DigitalSignature];
     let certificate = params.self_signed(&key).map_err(TlsError::Generate)?;

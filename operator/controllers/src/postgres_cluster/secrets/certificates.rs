@@ -2,9 +2,12 @@
 
 use jiff::Timestamp;
 use pgherd_core::agent_api::paths::CLIENT_CA;
-use pgherd_crds::{Reason, names};
+use pgherd_crds::{Reason, names, v1alpha1::postgres_cluster::CaReplacementStatus};
 
-use super::{Secrets, SecretsError, Secured, data_of};
+use super::{
+    Secrets, SecretsError, Secured, data_of,
+    replacement::{Wait, describe},
+};
 use crate::{
     context::Context,
     postgres_cluster::{
@@ -14,11 +17,13 @@ use crate::{
         },
         problem::ApplyProblem,
         tls::{
-            SERVER, SecretData, ServerCertificate, TlsError, WantedCertificates,
+            Certificates, SERVER, SecretData, ServerCertificate, TlsError, WantedCertificates,
             choice::{Choice, Verdict, choose_certificate},
             expiry::{InUse, UsedCertificate, list_own},
             given::{check_client_ca, check_for_pooler, needed_hosts},
-            plan_certificates, read_identity, server_hosts, sign_by_other,
+            plan_certificates, read_identity,
+            replacement::{Stage, advance, take_request},
+            server_hosts, sign_by_other,
         },
         validate::ValidatedCluster,
     },
@@ -34,6 +39,8 @@ pub struct CertificatesReport {
     pub has_stand_in: bool,
     /// Why a certificate of the user's can't be used, while the one before it still serves.
     pub unused_renewals: Vec<String>,
+    /// The last replacement of the CA, with a reason while it is under way.
+    pub replacement: Option<(CaReplacementStatus, Option<Reason>)>,
 }
 
 /// What one look at the certificates has found so far.
@@ -44,6 +51,8 @@ struct Findings {
     unusable: Vec<String>,
     /// The instances present the certificate that is in the user's Secret.
     presents_given: bool,
+    /// The file with the CAs for clients could not be renewed, so it may lack the cluster's own.
+    has_stale_client_ca: bool,
 }
 
 impl Secrets<'_> {
@@ -55,22 +64,33 @@ impl Secrets<'_> {
         let (ca_name, tls_name) = (names::ca_secret(&cluster.name), names::tls_secret(&cluster.name));
         let (ca, tls) = (self.read(&ca_name).await?, self.read(&tls_name).await?);
         let (ca_data, tls_data) = (ca.as_ref().map(data_of), tls.as_ref().map(data_of));
-        let mut found = Findings::default();
-        let wanted = WantedCertificates {
-            cluster: &cluster.name,
-            namespace: &cluster.namespace,
-            server: self.choose_server(tls_data.as_ref(), now, &mut found).await?,
-            has_pooler: !cluster.poolers.is_empty(),
+        let mut asked = ca_data.clone();
+        if let Some((ca, request)) =
+            asked.as_mut().zip(cluster.requests.replace_ca.as_deref()).filter(|_| !cluster.suspended)
+        {
+            take_request(ca, request, &format!("{}/{}", cluster.namespace, cluster.name), now)
+                .map_err(SecretsError::Certificates)?;
+        }
+        let (mut planned, mut found) = self.plan(asked.as_ref(), tls_data.as_ref(), now).await?;
+        let is_written = ca_data.as_ref() == Some(&planned.ca) && tls_data.as_ref() == Some(&planned.tls);
+        let wait = match Stage::of(&planned.ca).filter(|_| is_written) {
+            Some(_) if found.has_stale_client_ca => {
+                Some(Wait::For("a usable Secret in spec.tls.clientCaSecretRef".to_owned()))
+            }
+            Some(stage) => self.find_wait(stage, &planned).await,
+            None => Some(Wait::for_pods()),
         };
-        let mut planned = plan_certificates(&wanted, ca_data.as_ref(), tls_data.as_ref(), now)
-            .map_err(|error| unusable_or_failed(cluster, error))?;
-        self.choose_client_ca(&mut planned.tls, &mut found).await?;
-        self.check_pooler_certificates(&mut found).await?;
+        if wait.is_none() {
+            advance(&mut planned.ca);
+            tracing::info!(stage = ?Stage::of(&planned.ca), "the replacement of the CA advances");
+            (planned, found) = self.plan(Some(&planned.ca), Some(&planned.tls), now).await?;
+        }
         self.put(ca, ca_data.as_ref() == Some(&planned.ca), build_ca_secret(cluster, &planned.ca)).await?;
         self.put(tls, tls_data.as_ref() == Some(&planned.tls), build_tls_secret(cluster, &planned.tls)).await?;
 
-        let Findings { mut report, unusable, presents_given } = found;
-        let in_use = InUse { server: !presents_given, pooler: wanted.has_pooler };
+        let Findings { mut report, unusable, presents_given, .. } = found;
+        report.replacement = describe(&planned.ca, wait.unwrap_or_else(Wait::for_pods));
+        let in_use = InUse { server: !presents_given, pooler: !cluster.poolers.is_empty() };
         report.used.extend(list_own(&planned, [&ca_name, &tls_name], in_use));
         report.used.extend(self.read_store_authorities().await);
         // Several fields may name the same Secret.
@@ -78,6 +98,26 @@ impl Secrets<'_> {
         report.used.dedup_by_key(|used| (used.secret.clone(), used.key));
         let problem = unusable.first().map(|message| ApplyProblem::new(Reason::CertificateUnusable, message));
         Ok((Secured { identity: read_identity(&planned.ca), problem }, report))
+    }
+
+    async fn plan(
+        &self,
+        ca: Option<&SecretData>,
+        tls: Option<&SecretData>,
+        now: Timestamp,
+    ) -> Result<(Certificates, Findings), SecretsError> {
+        let (cluster, mut found) = (self.cluster, Findings::default());
+        let wanted = WantedCertificates {
+            cluster: &cluster.name,
+            namespace: &cluster.namespace,
+            server: self.choose_server(tls, now, &mut found).await?,
+            has_pooler: !cluster.poolers.is_empty(),
+        };
+        let mut planned =
+            plan_certificates(&wanted, ca, tls, now).map_err(|error| unusable_or_failed(cluster, error))?;
+        self.choose_client_ca(&mut planned.tls, &mut found).await?;
+        self.check_pooler_certificates(&mut found).await?;
+        Ok((planned, found))
     }
 
     /// The certificate that the instances are to present.
@@ -133,6 +173,7 @@ impl Secrets<'_> {
             }
             Err(why) => {
                 let is_renewal = tls.contains_key(CLIENT_CA);
+                found.has_stale_client_ca = is_renewal;
                 let messages = if is_renewal { &mut found.report.unused_renewals } else { &mut found.unusable };
                 messages.push(format!(
                     "the Secret {name} of spec.tls.clientCaSecretRef can't be used: {why}. Until then servers trust the CAs that they have"

@@ -25,6 +25,11 @@ pub(super) fn certificates_current(input: &StatusInput<'_>) -> Option<Draft> {
     let ending: Vec<&UsedCertificate> = report.used.iter().filter(|used| used.validity.ends_soon(now)).collect();
     let reason = if report.has_stand_in || ending.iter().any(|used| used.validity.until < now) {
         Reason::CertificateExpired
+    } else if let Some((_, Some(reason))) = report.replacement
+        && ending.is_empty()
+        && report.unused_renewals.is_empty()
+    {
+        reason
     } else if ending.is_empty() {
         Reason::CertificateUnusable
     } else {
@@ -37,5 +42,6 @@ pub(super) fn certificates_current(input: &StatusInput<'_>) -> Option<Draft> {
     let mut texts = report.unused_renewals.clone();
     texts.extend(ending.into_iter().map(describe));
     texts.extend(report.has_stand_in.then(|| STAND_IN.to_owned()));
+    texts.extend(report.replacement.iter().filter_map(|(status, _)| status.message.clone()));
     (!texts.is_empty()).then(|| Draft::new(CERTIFICATES_CURRENT, "False", reason, texts.join("; ")))
 }

@@ -181,6 +181,8 @@ pub struct Requests {
     pub upgrade: Option<String>,
     /// `pgherd.dev/dismiss-lost-commits`. It stays on the object.
     pub dismissal: Option<String>,
+    /// `pgherd.dev/replace-ca`. It stays on the object.
+    pub replace_ca: Option<String>,
 }
 
 impl Requests {
@@ -195,6 +197,7 @@ impl Requests {
             rebuild: value(keys::REBUILD),
             restart: value(keys::RESTART),
             upgrade: value(keys::UPGRADE),
+            replace_ca: value(keys::REPLACE_CA),
             dismissal: value(keys::DISMISS_LOST_COMMITS),
         }
     }

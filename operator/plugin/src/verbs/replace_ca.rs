@@ -1,0 +1,68 @@
+//! `replace-ca`: begins the replacement of a cluster's CA, or confirms it, and follows its stages.
+
+use jiff::Timestamp;
+use pgherd_crds::names::{CA_CONFIRMED, keys};
+use serde_json::{Value, json};
+
+use crate::{
+    api::CLUSTERS,
+    cli::Change,
+    error::{Error, Result},
+    json::Fields,
+    session::{Session, update},
+    terminal,
+    wait::{self, Step},
+};
+
+const STATUS: &str = "status.caReplacement";
+
+pub(crate) async fn run(session: &Session, change: &Change, finishes: bool) -> Result<i32> {
+    let (cluster, name) = (session.api.get(CLUSTERS, &change.name).await?, &change.name);
+    let value = choose_value(&cluster, finishes, Timestamp::now())?;
+    let patch = json!({"metadata": {"annotations": {keys::REPLACE_CA: value}}});
+    if change.dry_run {
+        return session.print_object(&patch);
+    }
+    session.api.require("patch", CLUSTERS, name).await?;
+    let effect = match finishes {
+        false => format!("{name} gets a second CA. No certificate changes yet."),
+        true => format!("The certificates of {name} change. Clients that trust only the old CA can no longer connect."),
+    };
+    terminal::confirm(change, &effect).await?;
+    update(&session.api, name, |_| Ok(Some(patch.clone()))).await?;
+    session.note_begun(name, &format!("kubectl pgherd status {name}"));
+    let cluster = wait::follow(session, CLUSTERS, name, async |cluster| Ok(judge(cluster.at(STATUS), &value))).await?;
+    if cluster.at(STATUS)["phase"] != "Completed" {
+        let next = session.style().command(&format!("kubectl pgherd replace-ca {name} --finish"));
+        session.say(&format!(
+            "Give the key ca.crt of your connection Secrets to each client that verifies the server. Then run: {next}"
+        ))?;
+    }
+    session.finish(&cluster)
+}
+
+/// A replacement that is under way keeps its name, so the command can be repeated.
+fn choose_value(cluster: &Value, finishes: bool, now: Timestamp) -> Result<String> {
+    let status = cluster.at(STATUS);
+    match (status.given("name").filter(|_| status["phase"] != "Completed"), finishes) {
+        _ if cluster.at("spec.suspend") == true => {
+            Err(Error::Refused(format!("{} is suspended. Remove spec.suspend first.", cluster.name())))
+        }
+        (Some(name), true) => Ok(format!("{name}{CA_CONFIRMED}")),
+        (Some(name), false) => Ok(name.to_owned()),
+        (None, false) => Ok(now.strftime("%Y%m%d-%H%M%S").to_string()),
+        (None, true) => {
+            Err(Error::Refused("no replacement of the CA is under way. Begin one without --finish.".to_owned()))
+        }
+    }
+}
+
+fn judge(status: &Value, value: &str) -> Step {
+    match status.text("phase") {
+        _ if status["name"] != value.trim_end_matches(CA_CONFIRMED) => Step::Unanswered,
+        "AwaitingConfirmation" if value.ends_with(CA_CONFIRMED) => Step::Unanswered,
+        "AwaitingConfirmation" => Step::Done("both CAs are trusted and published".to_owned()),
+        "Completed" => Step::Done("the old CA is withdrawn, and its sessions have ended".to_owned()),
+        phase => Step::Going(format!("{phase}: {}", status.text("message"))),
+    }
+}
