@@ -2,6 +2,7 @@
 //! valid is never written again; a password is generated once.
 
 mod certificates;
+mod presence;
 mod replacement;
 
 use jiff::Timestamp;
@@ -75,6 +76,7 @@ pub struct SecretsMemory {
     replace_ca: Option<String>,
     /// They were checked, and nothing has happened since.
     is_quiet: bool,
+    pub presence: presence::Presence,
     pub report: SecretsReport,
 }
 
@@ -124,7 +126,8 @@ pub async fn apply_secrets(
     now: Now,
 ) -> Result<Secured, SecretsError> {
     let wanted = (cluster.generation, cluster.poolers.len());
-    let is_recent = (memory.generation, memory.poolers) == wanted
+    let is_recent = !memory.presence.take_loss()
+        && (memory.generation, memory.poolers) == wanted
         && memory.replace_ca == cluster.requests.replace_ca
         && now.monotonic_ms < memory.due_at_ms();
     if let Some(known) = memory.known.as_ref().filter(|_| is_recent || cluster.suspended) {
