@@ -11,6 +11,10 @@ SELECT 'the owners of tables may not insert into them, and PostgreSQL copies row
 FROM tables WHERE $1 >= 16 AND NOT has_table_privilege(relowner, oid, 'INSERT')
 
 UNION ALL
+SELECT 'the owners of tables may not use their schema, and PostgreSQL copies rows as the owner', 'Grant USAGE on the schema to the owner', oid::regclass::text
+FROM tables WHERE $1 >= 16 AND NOT has_schema_privilege(relowner, relnamespace, 'USAGE')
+
+UNION ALL
 SELECT 'the rows of tables are identified by a generated column, which is not replicated',
   'Give them a unique index without it, and REPLICA IDENTITY USING INDEX', oid::regclass::text
 FROM tables t WHERE EXISTS (
