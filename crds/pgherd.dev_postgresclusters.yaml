@@ -2280,8 +2280,8 @@ spec:
                           - message: address must be a CIDR such as 10.0.0.0/8, or all
                             rule: self == 'all' || isCIDR(self)
                         database:
-                          description: Database name, or `all`.
-                          maxLength: 63
+                          description: A database, `all`, `sameuser` or `samerole`. Separate several with commas.
+                          maxLength: 250
                           minLength: 1
                           type: string
                           x-kubernetes-validations:
@@ -2299,8 +2299,8 @@ spec:
                           - reject
                           type: string
                         user:
-                          description: Role name, or `all`.
-                          maxLength: 63
+                          description: A role, `all`, or `+name` for the members of a role. Separate several with commas.
+                          maxLength: 250
                           minLength: 1
                           type: string
                           x-kubernetes-validations:
@@ -3657,6 +3657,26 @@ spec:
                         type: string
                     type: object
                 type: object
+              caReplacement:
+                description: The last replacement of the cluster's CA.
+                nullable: true
+                properties:
+                  message:
+                    description: What it is waiting for.
+                    nullable: true
+                    type: string
+                  name:
+                    description: The name that the annotation `pgherd.dev/replace-ca` has given to it.
+                    type: string
+                  phase:
+                    description: |-
+                      `Publishing` (both CAs become trusted), `AwaitingConfirmation` (give both to your clients), `Reissuing` (the certificates
+                      change), `Withdrawing` (the old CA and its sessions end) or `Completed`.
+                    type: string
+                required:
+                - name
+                - phase
+                type: object
               certificates:
                 description: When each certificate and CA of the cluster expires.
                 items:
@@ -4440,6 +4460,9 @@ spec:
                     items:
                       type: string
                     type: array
+                  failing:
+                    description: The migration has begun, but it can't go on until you correct what `message` names.
+                    type: boolean
                   message:
                     description: What the migration is waiting for, or what blocks it.
                     nullable: true
