@@ -142,6 +142,11 @@ SELECT FROM lo_from_bytea(900002, '\x00ff');
 GRANT SELECT ON LARGE OBJECT 900001 TO staff;
 ANALYZE sales.customer, sales.product;
 
+-- These objects have pgherd's names, but they belong to the owner.
+CREATE SCHEMA pgherd_migration;
+CREATE VIEW pgherd_migration.mark AS SELECT 1::int8 AS id, audit.watched('look-alike', -1) AS connection_limit;
+CREATE PUBLICATION pgherd_migration;
+
 -- Only a superuser can create these.
 RESET ROLE;
 CREATE EXTENSION pgstattuple;

@@ -2,6 +2,7 @@
 //! wait run beside each other.
 #![allow(clippy::unwrap_used, clippy::panic, clippy::expect_used, clippy::disallowed_methods, reason = "a test")]
 
+mod access;
 mod admission;
 mod archive_ahead;
 mod archive_backlog;

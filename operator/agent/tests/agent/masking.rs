@@ -72,7 +72,7 @@ fn masked_copy(minio: &Server, source: ClusterLocation, role: Option<&str>) -> C
 }
 
 /// Replaces the file at once, as the kubelet does.
-fn put_script(copy: &Cluster, text: &str) {
+pub(crate) fn put_script(copy: &Cluster, text: &str) {
     let (folder, next) = (copy.layout("c-0").copy_scripts.join("mask"), copy.root.path().join("next.sql"));
     fs::create_dir_all(&folder).unwrap();
     fs::write(&next, text).unwrap();

@@ -88,3 +88,26 @@ async fn a_query_for_all_databases_leaves_out_those_that_its_role_may_not_enter(
     server.abort();
     primary.terminate().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn the_sessions_of_a_database_after_the_hundredth_are_counted() {
+    let mut cluster = Cluster::alone();
+    cluster.config.monitoring = Some(MonitoringConfig::default());
+    let primary = bring_up(&cluster, 1).await.pop().unwrap();
+    let create = r"SELECT format('CREATE DATABASE d%s STRATEGY file_copy', n) FROM generate_series(1, 101) n \gexec";
+    primary.psql("postgres", create).await;
+    let client = session(&primary, "d101").await;
+    client.execute("BEGIN").await.unwrap();
+    let port = free_port();
+    let server = tokio::spawn(metrics::serve(Arc::clone(&primary.agent), port));
+    let text = wait(port, "served", |answer| answer.is_some_and(|text| text.contains("numbackends{"))).await.unwrap();
+    for name in ["pg_stat_database_numbackends", "pg_stat_activity_max_tx_duration"] {
+        assert!(
+            text.lines().any(|line| line.starts_with(name) && line.contains("d101") && !line.ends_with(" 0")),
+            "{name}"
+        );
+    }
+    server.abort();
+    primary.terminate().await;
+}

@@ -15,14 +15,14 @@ use crate::support::{
     takeover::{TIMEOUT, bring_up, claim, first_register, seal_all, session, wait_for, wait_write},
 };
 
-const DONE: ScriptsReport = ScriptsReport::Done { outdated: Vec::new() };
+pub(crate) const DONE: ScriptsReport = ScriptsReport::Done { outdated: Vec::new() };
 
-fn script(name: &str, repeat: ScriptRepeat, text: &str) -> Script {
+pub(crate) fn script(name: &str, repeat: ScriptRepeat, text: &str) -> Script {
     let plan = ScriptPlan { name: name.into(), database: "app".into(), role: None, repeat, is_secret: false };
     Script { plan, text: text.into() }
 }
 
-async fn run(primary: &Instance, scripts: &[&Script]) -> ScriptsReport {
+pub(crate) async fn run(primary: &Instance, scripts: &[&Script]) -> ScriptsReport {
     let request = ScriptsRequest { scripts: scripts.iter().copied().cloned().collect() };
     let end = Instant::now() + TIMEOUT;
     loop {

@@ -68,10 +68,19 @@ async fn agent_answers(instance: &Instance, folder: &Path) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_companys_certificates_open_only_its_own_roles() {
+    try_certificates("all").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rule_for_a_group_opens_none_of_pgherds_roles_that_are_in_it() {
+    try_certificates("+everybody").await;
+}
+
+async fn try_certificates(users: &str) {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
-    let [database, user, address, method] = ["all", "all", "all", "cert"].map(str::to_owned);
+    let [database, user, address, method] = ["all", users, "all", "cert"].map(str::to_owned);
     cluster.config.hba.push(HbaEntry { database, user, address, method });
-    (cluster.config.has_client_ca, cluster.config.has_pooler) = (true, true);
+    (cluster.config.has_client_ca, cluster.config.has_pooler, cluster.config.superuser_clients) = (true, true, true);
     let (root, unknown) = (make_ca("root", None), make_ca("unknown", None));
     let intermediate = make_ca("intermediate", Some(&unknown));
     let (client, mounted) = (cluster.root.path(), cluster.root.path().join("certificates"));
@@ -82,11 +91,13 @@ async fn a_companys_certificates_open_only_its_own_roles() {
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let roles = ["wiki", "barred.example.com", "pgherd_migration"];
     assert_eq!(apply(&primary.agent, roles.map(role).into()).await, []);
+    let members = r#"wiki, "barred.example.com", postgres, pgherd_migration, pgherd_pooler, pgherd_replication"#;
+    run(&primary, "postgres", &format!("CREATE ROLE everybody ROLE {members}")).await;
 
     let own = primary.agent.layout.tls();
     assert!([false, true].into_iter().all(|replication| opens(&primary, &own, "pgherd_replication", replication)));
     assert!(agent_answers(&primary, &own).await);
-    assert!(logs_in(&primary, "pgherd_migration", &role("").password.unwrap()).await);
+    assert_eq!(logs_in(&primary, "pgherd_migration", &role("").password.unwrap()).await, users == "all");
     for ca in [&root, &intermediate, &make_ca("below the root", Some(&root))] {
         for organization in [None, Some("Example")] {
             for name in ["wiki", "postgres", "pgherd_migration", "pgherd_pooler", "pgherd_replication"] {

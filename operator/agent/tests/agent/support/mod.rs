@@ -17,6 +17,7 @@ use std::{
     fs,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
+    process::Command,
     sync::Arc,
 };
 
@@ -31,15 +32,17 @@ use pgherd_agent::{
         store::{MemoryRegister, RegisterStore},
     },
     network::tls::{apply_certificates, build_client_config},
+    postgres::binaries::Binaries,
     process::run::{assemble, run_agent},
     state::{agent::Agent, timeouts::Timeouts},
 };
 use pgherd_core::{
     agent_api::{Bootstrap, InstanceConfig, paths::SERVER_CA},
     backup::record::StoreConfig,
+    cluster::register::{Register, VoterSet},
 };
 pub use pgherd_test_kit::free_port;
-use pgherd_test_kit::server::Server;
+use pgherd_test_kit::{realistic, server::Server};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -116,6 +119,11 @@ pub struct Instance {
 impl Cluster {
     pub fn new(register: MemoryRegister, instances: u32) -> Self {
         Self::within(Path::new("/tmp"), register, instances)
+    }
+
+    /// A cluster of one instance, whose commits wait for nobody.
+    pub fn alone() -> Self {
+        Self::new(MemoryRegister::new(Register { quorum: VoterSet::default(), ..takeover::first_register() }), 1)
     }
 
     pub fn within(parent: &Path, register: MemoryRegister, instances: u32) -> Self {
@@ -268,6 +276,21 @@ impl Instance {
         );
         stream.write_all(format!("{head}content-length: {length}\r\n\r\n{body}").as_bytes()).await.unwrap();
         stream
+    }
+
+    /// Makes the commands for PostgreSQL's client programs, which connect as the superuser.
+    pub fn clients(&self) -> impl Fn(&str) -> Command + use<> {
+        let (sockets, port) = (self.agent.layout.socket_dir.clone(), self.agent.layout.postgres_port);
+        move |name| {
+            let mut command = Command::new(Binaries::observe().unwrap().program(name));
+            command.env("PGHOST", &sockets).env("PGPORT", port.to_string()).env("PGUSER", "postgres");
+            command
+        }
+    }
+
+    /// Runs a script with psql, and returns its rows.
+    pub async fn psql(&self, database: &str, script: &str) -> String {
+        realistic::psql(&self.clients(), database, script).await.unwrap().trim().to_owned()
     }
 
     /// Ends as SIGTERM does.
