@@ -1,9 +1,12 @@
 //! Databases move from one real server to another and back, and a move that was cut off is brought to its end by the next call.
 
 mod carried;
+mod comparison;
 mod login;
 mod obstacles;
+mod refusals;
 mod restored;
+mod schemas;
 
 use std::{fs, process::Command, time::Duration};
 

@@ -1,5 +1,7 @@
 //! Major upgrades with the real pg_upgrade, which also takes data to the version that it has. Two images meet in the tests on Kubernetes.
 
+mod rehearsal;
+
 use std::{fs, os::unix::fs::symlink, time::Duration};
 
 use nix::sys::signal::{Signal, kill};
@@ -24,8 +26,11 @@ use crate::support::{
 /// ANALYZE and REINDEX run with a search path on which `label` does not find `norm`.
 const BAD_INDEX: &str = "SET search_path = public; CREATE TABLE c AS SELECT 'Name' AS name; \
     CREATE FUNCTION norm(t text) RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT lower(t)'; \
-    CREATE FUNCTION label(t text) RETURNS text LANGUAGE plpgsql IMMUTABLE AS 'BEGIN RETURN norm(t); END'; \
-    CREATE INDEX labels ON c (label(name))";
+    CREATE FUNCTION label(t text) RETURNS text LANGUAGE plpgsql IMMUTABLE SET search_path = public AS 'BEGIN RETURN norm(t); END'; \
+    CREATE INDEX labels ON c (label(name)); ALTER FUNCTION label RESET search_path";
+/// pg_restore inlines this version when it creates the index, and fails.
+const INLINED: &str =
+    "CREATE OR REPLACE FUNCTION label(t text) RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT norm(t)'";
 /// ANALYZE waits on this index for as long as the new data directory is not in its place.
 const SLOW_INDEX: &str = "CREATE TABLE public.slow AS SELECT 1 AS n; \
     CREATE FUNCTION public.wait(n int) RETURNS int LANGUAGE plpgsql IMMUTABLE AS $$ BEGIN \
@@ -100,7 +105,7 @@ async fn every_role_gets_the_same_answers_after_an_upgrade_in_which_analyze_fail
     session(&primary, "app").await.execute(slots).await.unwrap();
     let file = "SELECT pg_relation_filepath('shop.note_body_idx')";
     let (before, index) = (ask_answers(&primary).await, ask(&primary, "app", file).await);
-    upgrade.check().await.unwrap();
+    upgrade.check(None).await.unwrap();
     primary.terminate().await;
     perform(&upgrade).await.unwrap();
 
@@ -155,14 +160,13 @@ async fn an_upgrade_that_fails_early_says_why_and_the_old_data_serves() {
     let (cluster, primary, upgrade) = prepare().await;
     let app = session(&primary, "app").await;
     app.execute(BAD_INDEX).await.unwrap();
-    // pg_restore inlines this one when it makes the index.
-    let inlined = "CREATE OR REPLACE FUNCTION label(t text) RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT norm(t)'";
-    app.execute(inlined).await.unwrap();
+    app.execute(INLINED).await.unwrap();
     let member = primary.agent.board.status().member;
     primary.terminate().await;
     let why = perform(&upgrade).await.unwrap_err().to_string();
     assert!(why.contains("INDEX labels") && why.contains("function norm(text) does not exist"), "{why}");
     assert!(!why.contains(" ok") && !why.contains(".log"), "{why}");
+    assert!(why.starts_with("pg_upgrade has failed") && (why.contains("HINT:") || why.contains("DETAIL:")), "{why}");
 
     // As a pod leaves it that is deleted while pg_upgrade links.
     let control = upgrade.volume.data.join("global/pg_control");
@@ -180,7 +184,7 @@ async fn a_logical_slot_is_refused_before_17_and_kept_from_then_on() {
     let (cluster, primary, upgrade) = prepare().await;
     let slot = "SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')";
     session(&primary, "app").await.execute(slot).await.unwrap();
-    let checked = upgrade.check().await;
+    let checked = upgrade.check(None).await;
     primary.terminate().await;
     if upgrade.binaries.observe_major().await.unwrap() < Some(17) {
         return assert!(matches!(checked, Err(UpgradeError::LogicalSlots(names)) if names == "cdc"));

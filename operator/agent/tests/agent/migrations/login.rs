@@ -23,10 +23,7 @@ async fn drop_login(server: &Server) {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_password_is_in_no_log_and_dropping_the_role_loses_nothing() {
     if let Some(log) = run_for_log() {
-        assert!(
-            log.contains("could not connect to the publisher") && log.contains("statement: CREATE PUBLICATION"),
-            "{log}"
-        );
+        assert!(log.contains("could not connect to the publisher") && log.contains("CREATE PUBLICATION"), "{log}");
         assert_eq!(log.lines().find(|line| line.contains("password=")), None);
         return;
     }

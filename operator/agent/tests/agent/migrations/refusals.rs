@@ -1,0 +1,70 @@
+//! A migration that can't work says why, and leaves nothing on the source.
+
+use super::*;
+
+const INSTALLED: &str = "SELECT pubname FROM pg_publication UNION ALL SELECT evtname FROM pg_event_trigger \
+    UNION ALL SELECT slot_name FROM pg_replication_slots UNION ALL SELECT nspname FROM pg_namespace WHERE nspname = 'pgherd_migration'";
+
+async fn refuse(own: &Server, request: MigrationRequest, parts: &[&str]) {
+    let refusal = migrate(&own.instance.agent, request).await.unwrap_err().to_string();
+    assert!(parts.iter().all(|part| refusal.contains(part)), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_obstacles_are_named_at_once_before_the_source_changes() {
+    let (source, own) = tokio::join!(Server::start(), Server::start());
+    pgherd_test_kit::realistic::load(&source.instance.clients()).await.unwrap();
+    source
+        .instance
+        .psql("app", "CREATE ROLE master LOGIN REPLICATION CREATEROLE PASSWORD 'secret' IN ROLE app, shop")
+        .await;
+    let mut parts = vec!["public.event_of_2015", "public.without_columns", "schema pgherd_migration"];
+    parts.extend((pgherd_test_kit::postgres::major_version() >= 16).then_some("sales.tenant_note"));
+    let mut request = request(&own, &source, MigrationGoal::Source);
+    refuse(&own, request.clone(), &parts).await;
+    request.source.uri = request.source.uri.replace("pgherd_migration", "master");
+    parts.push("master is no superuser");
+    refuse(&own, request, &parts).await;
+    assert_eq!((source.instance.psql("app", INSTALLED).await, own.limit().await), (String::new(), "-1".into()));
+    tokio::join!(source.instance.terminate(), own.instance.terminate());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_schema_that_fails_to_load_leaves_no_guard_and_no_closed_database() {
+    let (source, own) = tokio::join!(Server::start(), Server::start());
+    for server in [&source, &own] {
+        server.instance.psql("app", "CREATE TYPE mood AS ENUM ()").await;
+    }
+    refuse(&own, request(&own, &source, MigrationGoal::Source), &["type \"mood\" already exists"]).await;
+    assert_eq!(source.instance.psql("app", INSTALLED).await, "");
+    reach(&own, &source, MigrationGoal::Apart, MigrationPhase::Cancelled).await;
+    assert_eq!((own.instance.psql("app", INSTALLED).await, own.limit().await), (String::new(), "-1".into()));
+    tokio::join!(source.instance.terminate(), own.instance.terminate());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_that_fails_is_named_and_can_be_corrected_or_given_up() {
+    let (source, own) = tokio::join!(Server::start(), Server::start());
+    let port = source.instance.agent.layout.postgres_port;
+    for table in ["one", "two"] {
+        let check = format!("CONSTRAINT picky CHECK (current_setting('port') = '{port}')");
+        source
+            .instance
+            .psql("app", &format!("CREATE TABLE {table} (id int PRIMARY KEY {check}); INSERT INTO {table} VALUES (1)"))
+            .await;
+    }
+    let request = request(&own, &source, MigrationGoal::Source);
+    let names = |report: &MigrationReport, table: &str| {
+        let words =
+            format!("public.{table} in the database app: new row for relation \"{table}\" violates check constraint");
+        report.is_failing && report.message.as_ref().is_some_and(|message| message.contains(&words))
+    };
+    repeat(&own, &request, |report| names(report, "one") && names(report, "two")).await;
+    for server in [&own, &source] {
+        assert_eq!(server.try_as_client("SET pgherd.migration_guard = off; ALTER TABLE one DROP CONSTRAINT picky"), "");
+    }
+    repeat(&own, &request, |report| !names(report, "one") && names(report, "two")).await;
+    reach(&own, &source, MigrationGoal::Apart, MigrationPhase::Cancelled).await;
+    assert_eq!(source.instance.psql("app", INSTALLED).await, "");
+    tokio::join!(source.instance.terminate(), own.instance.terminate());
+}
