@@ -5,6 +5,7 @@ use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt};
 use pgherd_agent::postgres::binaries::Binaries;
 use pgherd_backup::{dumps::list_dumps, store::ObjectStore};
 use pgherd_core::backup::record::ClusterLocation;
+use pgherd_test_kit::realistic::{self, Contents};
 use serde_json::json;
 
 use crate::{
@@ -111,4 +112,40 @@ async fn a_failing_database_discards_neither_the_others_nor_its_own_last_dump() 
     server.sql("CREATE DATABASE chat");
     let (whole, _) = dump_new_backup(&[]).await;
     assert_eq!(list_ids(&store, &location).await, [whole.id]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn the_realistic_fixture_comes_back_from_its_dump_but_for_a_check_that_needs_the_search_path() {
+    let dir = workspace();
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
+    let clients = |name: &str| server.client(name);
+    realistic::load(&clients).await.unwrap();
+    let (before, store) = (Contents::read(&clients, &[]).await.unwrap(), minio.store().await);
+    let (backup, _) = take(&server, &store, minio.location()).await;
+    assert_eq!(dump(&store, &backup, Binaries::observe().unwrap(), &[]).await.unwrap().databases, 3);
+    server.sql("DROP DATABASE shop");
+    let file = download(&store, &backup.cluster, "shop", &server).await;
+    let record = run(server.client("pg_restore").args(["--data-only", "--table=superuser_runs", "--file=-", &file]));
+    assert!(
+        String::from_utf8_lossy(&record.stdout).contains("FROM stdin;\n\\."),
+        "a superuser has run the owner's code"
+    );
+
+    // docs/dumps.md names the option and the difference.
+    let loaded = server
+        .client("pg_restore")
+        .env("PGOPTIONS", "-crole=none")
+        .args(["--create", "--dbname=postgres", &file])
+        .output()
+        .unwrap();
+    assert!(String::from_utf8_lossy(&loaded.stderr).contains("function tidy(text) does not exist"));
+    // This pg_restore was a superuser, so it has filled the record, and could not create its key.
+    sql_in(
+        &server,
+        "shop",
+        "DELETE FROM audit.superuser_runs; ALTER TABLE audit.superuser_runs ADD PRIMARY KEY (place)",
+    );
+    sql_in(&server, "shop", "INSERT INTO subscriber VALUES ('A@example.com')");
+    assert_eq!(before.compare(&Contents::read(&clients, &[]).await.unwrap()), [""; 0]);
 }

@@ -5,6 +5,7 @@ mod accidents;
 mod claims;
 mod leftovers;
 mod random;
+mod realistic;
 mod saved_rows;
 mod scene;
 mod site;
