@@ -16,6 +16,7 @@ mod slots;
 mod slowness;
 mod standby;
 mod volumes;
+mod warnings;
 
 use pgherd_core::{
     agent_api::{ArchiveStatus, Phase, PoolerTarget, SourceReport},
