@@ -12,6 +12,7 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
+use super::plugin::call::Plugin;
 use crate::{checks::claim, in_namespace, manifests};
 
 const LOGICAL: &str = "  postgresql: {parameters: {wal_level: logical}}\n";
@@ -44,6 +45,9 @@ async fn databases_move_to_another_version_and_back_while_clients_write() -> Res
         psql(namespace, &old.primary().await?, "app", "ALTER TABLE log REPLICA IDENTITY FULL").await?;
         new.wait_migration("Following").await?;
         check_carried(namespace, &new).await?;
+        let plugin = Plugin::with_role(namespace, "edit").await?;
+        psql(namespace, &new.primary().await?, "app", "INSERT INTO log VALUES ('only here')").await?;
+        plugin.expect("compare new", 3, "These tables differ: public.log in app.").await?;
 
         for (writes, phase, leader, rows) in
             [("Here", "Leading", &new, 5001), ("Source", "Following", &old, 5002), ("Here", "Leading", &new, 5003)]

@@ -131,6 +131,9 @@ async fn undoes_the_accident(cluster: &Cluster, edit: &Plugin, id: &str, definit
     let foreseen = look(&cluster.namespace, &["--undo", id, "--dry-run"]).await?;
     claim(foreseen["result"] == "DryRun" && foreseen["tables"][0]["inserted"] == 1500, || foreseen.to_string())?;
     edit.expect(&format!("look c --undo {id} --yes"), 0, &format!("sales.{TABLE}: 3,000 rows inserted")).await?;
+    edit.expect("history c", 0, &format!("{id} was undone in the database")).await?;
+    let events = kubectl(&cluster.namespace, &["events", "--for=pgc/c"]).await?;
+    claim(events.contains("Undone"), || events.clone())?;
     edit.expect(&format!("look c --undo {id} --yes"), 0, "is undone already").await?;
 
     let now = dump_definitions(cluster).await?;
