@@ -40,5 +40,5 @@ pub mod steps;
 pub mod tenure;
 pub mod volume;
 
-pub use archive::client::{archive_wal, expect_wal, restore_wal};
+pub use archive::commands::client::{archive_wal, expect_wal, restore_wal};
 pub use process::{install::install, run::run_main, supervisor::supervise};

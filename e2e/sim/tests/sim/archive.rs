@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use pgherd_agent::archive::kept;
+use pgherd_agent::archive::upload::retained_wal;
 use pgherd_core::postgres::timeline::TimelineId;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -102,13 +102,13 @@ pub(crate) async fn keep_archiving(instance: Arc<Instance>) {
         if server.is_primary() && server.admits.load(Ordering::SeqCst) {
             archive.take(server.with(|data| DataDir::copied(data)));
         }
-        for name in kept::observe_ready(&pg_wal).unwrap().filter(|_| server.is_primary()) {
+        for name in retained_wal::observe_ready(&pg_wal).unwrap().filter(|_| server.is_primary()) {
             fs::remove_file(marks.join(format!("{name}.ready"))).unwrap();
             fs::remove_file(pg_wal.join(&name)).unwrap();
             archive.stored.lock().unwrap().insert(name);
         }
-        for name in kept::observe(&agent.layout).unwrap() {
-            kept::forget(&agent.layout, &name).unwrap();
+        for name in retained_wal::observe(&agent.layout).unwrap() {
+            retained_wal::forget(&agent.layout, &name).unwrap();
             archive.stored.lock().unwrap().insert(name);
         }
     }

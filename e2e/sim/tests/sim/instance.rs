@@ -12,7 +12,7 @@ use std::{
 };
 
 use pgherd_agent::{
-    archive::left_over::keep_counting,
+    archive::upload::backlog_count::keep_counting,
     base::{clock::Boottime, identity::Identity, layout::Layout, status_board::Board},
     lease::{
         fencer::{Fencer, Heartbeat, parse_heartbeat},

@@ -11,7 +11,7 @@ use std::{
 
 use async_trait::async_trait;
 use pgherd_agent::{
-    archive::diverged::look_after_tails,
+    archive::divergent::look_after_tails,
     postgres::branch::OwnEnd,
     state::{
         agent::Agent,

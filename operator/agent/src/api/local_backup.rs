@@ -22,7 +22,9 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{archive::shared::own_location, postgres::sql::SUPERUSER, state::agent::Agent, volume::folders::may_exist};
+use crate::{
+    archive::store_access::own_location, postgres::sql::SUPERUSER, state::agent::Agent, volume::folders::may_exist,
+};
 
 /// Name of the subcommand that does it.
 const SUBCOMMAND: &str = "local-backup";

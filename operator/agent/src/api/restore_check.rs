@@ -11,7 +11,10 @@ use pgherd_backup::{
 use pgherd_core::agent_api::{RestoreAnswer, RestoreQuestion};
 
 use crate::{
-    archive::{barrier::pass_archive_barrier, owner::validate_own, put_back::put_back, shared::own_location},
+    archive::{
+        store_access::own_location,
+        upload::{barrier::pass_archive_barrier, missing_metadata::put_back, owner::validate_own},
+    },
     base::causes::describe_chain,
     state::agent::Agent,
     volume::{observe_room, tablespaces::has_tablespaces},

@@ -42,8 +42,8 @@ use crate::{
         roles::{RolesUnavailable, apply_roles},
     },
     archive::{
-        barrier::{BarrierError, pass_archive_barrier},
-        window::check_backups,
+        restorability::recovery_window::check_backups,
+        upload::barrier::{BarrierError, pass_archive_barrier},
     },
     base::causes::describe_chain,
     features::{

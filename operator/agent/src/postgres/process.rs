@@ -248,7 +248,7 @@ impl Process {
 
     /// Stops the server; when this returns, no process of it is left. A fast stop that has not advanced for `time_limit`
     /// becomes an immediate one. It ends once everything is on disk and sent: what PostgreSQL still does then is to refuse clients that keep
-    /// trying, and to archive, and [`crate::archive::owed`] brings to the archive what is not there yet.
+    /// trying, and to archive, and [`crate::archive::upload::backlog`] brings to the archive what is not there yet.
     pub async fn stop(&self, mode: StopMode, time_limit: Duration) {
         let mut inner = self.inner.lock().await;
         let Some(child) = inner.child.as_mut() else {

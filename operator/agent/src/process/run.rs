@@ -14,7 +14,12 @@ use tokio::{
 
 use crate::{
     api::{probes, server},
-    archive::{diverged, left_over, owed, presence, socket, window},
+    archive::{
+        commands::socket,
+        divergent,
+        restorability::recovery_window,
+        upload::{backlog, backlog_count, current_cluster},
+    },
     base::{
         causes::describe_chain,
         identity::{Identity, observe_identity},
@@ -159,7 +164,7 @@ pub fn assemble(
     let promises = PromiseBook::open(&layout.volume);
     let lease = Lease::new(&identity, &config, store, promises, Arc::new(peers), fencer);
     let postgres = LocalPostgres::new(layout.clone(), &identity.pod, config.clone());
-    let readers = Readers { archive: Box::new(OwnArchive), tails: Box::new(diverged::TailFiles) };
+    let readers = Readers { archive: Box::new(OwnArchive), tails: Box::new(divergent::TailFiles) };
     Agent::new(identity, layout, config, board, lease, Server::new(Arc::new(postgres)), readers)
 }
 
@@ -177,7 +182,7 @@ async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolat
     };
     show_recovery(&agent);
     let mut settling = Tasks::on(&Handle::current(), &agent.board.restarts);
-    settling.keep("owed-wal", &agent, owed::keep_settling);
+    settling.keep("owed-wal", &agent, backlog::keep_settling);
     Box::pin(control_loop::run(&agent)).await;
     stop::shut_down(&agent).await;
 }
@@ -204,10 +209,10 @@ fn start_other_tasks(agent: &Arc<Agent>, certificates: watch::Receiver<u64>) -> 
     let state = Arc::new(socket::State::default());
     tasks.keep("archive-socket", agent, move |agent| socket::serve(agent, Arc::clone(&state)));
     tasks.keep("child-signals", agent, wake_on_ended_child);
-    tasks.keep("backup-window", agent, window::keep_window);
-    tasks.keep("left-over-count", agent, |agent| async move { left_over::keep_counting(&agent).await });
+    tasks.keep("backup-window", agent, recovery_window::keep_window);
+    tasks.keep("left-over-count", agent, |agent| async move { backlog_count::keep_counting(&agent).await });
     tasks.keep("presence", agent, |agent| async move {
-        presence::keep_present(agent).await;
+        current_cluster::keep_present(agent).await;
         // Its work is done when the pod is told to end, which is no failure.
         std::future::pending().await
     });

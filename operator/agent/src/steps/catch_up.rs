@@ -13,10 +13,12 @@ use tokio::time::{Instant, timeout_at};
 use super::data_dir::read_local;
 use crate::{
     archive::{
-        kept,
-        newer::{Intake, NewerWal, NewerWalError, Segment},
-        shared::own_location,
-        witness::look_beyond,
+        fetch::{
+            before_promotion::{Intake, NewerWal, NewerWalError, Segment},
+            stale_data_check::look_beyond,
+        },
+        store_access::own_location,
+        upload::retained_wal,
     },
     base::causes::describe_chain,
     postgres::probe::Sample,
@@ -156,7 +158,7 @@ fn validate_continuation(agent: &Agent, own: &SealReport, segment: &Segment) -> 
 pub fn enter_history(agent: &Agent, goal: Goal) -> Result<(), StepError> {
     let local = read_local(&agent.layout)?;
     if local.term < goal.term {
-        kept::keep_of(agent, &local)?;
+        retained_wal::keep_of(agent, &local)?;
         LocalState { term: goal.term, was_primary: false, ..local }.write(&agent.layout.pgdata)?;
     }
     Ok(())

@@ -8,8 +8,8 @@ use pgherd_core::{
 
 use crate::{
     archive::{
-        diverged::{Book, keep_tail},
-        kept,
+        divergent::{Book, keep_tail},
+        upload::retained_wal,
     },
     postgres::{
         branch::{OwnEnd, Standing, decide_standing},
@@ -39,8 +39,8 @@ pub(super) async fn check(
         Standing::OnHistory => known,
     };
     let mut book = Book::open_for_step(agent).await?;
-    kept::keep_of(agent, local)?;
-    kept::forget_beyond(&agent.layout, fork, own.segment_bytes)?;
+    retained_wal::keep_of(agent, local)?;
+    retained_wal::forget_beyond(&agent.layout, fork, own.segment_bytes)?;
     let is_lossless = |note: &FailoverNote| note.from == agent.identity.pod && note.possible_loss_bytes == Some(0);
     if !register.failover.as_ref().is_some_and(is_lossless) {
         let tail = Tail {

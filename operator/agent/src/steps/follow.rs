@@ -22,7 +22,7 @@ use super::{
     upstream::{locate, may_follow, meet, meet_successor},
 };
 use crate::{
-    archive::{kept, timeline_numbers::release_numbers},
+    archive::{fetch::timeline_numbers::release_numbers, upload::retained_wal},
     base::{causes::describe_chain, clock::Boottime, layout::slot_name},
     postgres::{
         config::Role,
@@ -113,7 +113,7 @@ pub async fn start_detached(agent: &Agent) -> Result<(), StepError> {
 async fn start_as(agent: &Agent, upstream: Option<Upstream>) -> Result<(), StepError> {
     volume::validate_room(&agent.layout)?;
     let local = read_local(&agent.layout)?;
-    match kept::keep_of(agent, &local) {
+    match retained_wal::keep_of(agent, &local) {
         // An election may need this instance. It neither follows anybody nor is rewound until the WAL is kept.
         Err(StepError::Volume(error)) if upstream.is_none() => {
             tracing::warn!(error = describe_chain(&error), "failed to find out which WAL the archive lacks");
@@ -202,7 +202,7 @@ pub async fn resume(
 ) -> Result<(), StepError> {
     session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
     let led = read_as_follower(agent, register)?;
-    kept::keep_of(agent, &led)?;
+    retained_wal::keep_of(agent, &led)?;
     let local = LocalState { term: register.term, was_primary: false, ..led };
     local.write(&agent.layout.pgdata)?;
     agent.server.set_diverged(false);

@@ -14,7 +14,7 @@ use pgherd_core::{
 };
 
 use crate::{
-    archive::owner::{REMEDY, refuse},
+    archive::upload::owner::{REMEDY, refuse},
     base::causes::describe_chain,
     state::{agent::Agent, error::StepError},
     volume::local_state::write_durably,

@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     archive::{
-        owed::keep_received,
-        timeline_numbers::{hold_known_numbers, hold_taken_numbers},
+        fetch::timeline_numbers::{hold_known_numbers, hold_taken_numbers},
+        upload::backlog::keep_received,
     },
     base::clock::{Boottime, poll_pause},
     postgres::{

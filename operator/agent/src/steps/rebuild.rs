@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::replace::move_aside;
 use crate::{
-    archive::kept,
+    archive::upload::retained_wal,
     lease::holding::LeaseError,
     postgres::config::Role,
     state::{agent::Agent, error::StepError},
@@ -51,7 +51,7 @@ pub async fn rebuild(agent: &Agent) -> Result<(), RebuildError> {
         return Err(RebuildError::Refused("a failover is under way"));
     }
     if let Some(local) = &local {
-        kept::keep_of(agent, local).map_err(RebuildError::Action)?;
+        retained_wal::keep_of(agent, local).map_err(RebuildError::Action)?;
     }
     move_aside(agent, "a rebuild was requested".to_owned()).await.map_err(RebuildError::Action)?;
     agent.wake.notify_one();

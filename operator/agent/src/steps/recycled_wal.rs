@@ -10,7 +10,7 @@ use pgherd_core::{
 
 use super::catch_up::{CatchUpError, place};
 use crate::{
-    archive::{newer::NewerWal, shared::own_location},
+    archive::{fetch::before_promotion::NewerWal, store_access::own_location},
     base::causes::describe_chain,
     postgres::control::ControlData,
     state::{agent::Agent, error::StepError},

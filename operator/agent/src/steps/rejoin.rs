@@ -24,8 +24,8 @@ use super::{
 };
 use crate::{
     archive::{
-        diverged::{Book, keep_tail},
-        kept,
+        divergent::{Book, keep_tail},
+        upload::retained_wal,
     },
     base::{causes::describe_chain, layout::slot_name},
     postgres::{
@@ -99,7 +99,7 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
         own => own?,
     };
     let Some(own) = own else {
-        kept::keep_of(agent, &local)?;
+        retained_wal::keep_of(agent, &local)?;
         return rebuild(agent, "its WAL is missing or damaged".to_owned()).await;
     };
     let led = local.was_primary && local.term < register.term;
@@ -232,8 +232,8 @@ async fn decide_plan(
 
 /// Keeps the WAL from before the fork that the archive has yet to get.
 fn keep_unarchived(agent: &Agent, local: &LocalState, own: &OwnEnd, fork: Lsn) -> Result<(), StepError> {
-    kept::keep_of(agent, local)?;
-    kept::forget_beyond(&agent.layout, fork, own.segment_bytes)
+    retained_wal::keep_of(agent, local)?;
+    retained_wal::forget_beyond(&agent.layout, fork, own.segment_bytes)
 }
 
 /// Keeps the unarchived WAL from before the fork, saves the WAL beyond it, and says where the commits of that tail are now.
@@ -308,7 +308,7 @@ async fn rewind(
     mark(&agent.layout, Purpose::Rewind)?;
     // One that was killed recovers first, from what pg_wal holds.
     if agent.server.postgres.control().await?.shut_down {
-        kept::take_out(&agent.layout)?;
+        retained_wal::take_out(&agent.layout)?;
     }
     agent.board.set_phase(Phase::Rewinding, format!("pg_rewind from {}", upstream.pod));
     Ok(agent.server.postgres.rewind(upstream, history).await?)

@@ -15,7 +15,7 @@ use super::{
     upstream::{locate, meet},
 };
 use crate::{
-    archive::diverged::{Book, locate_commits_aside},
+    archive::divergent::{Book, locate_commits_aside},
     lease::holding::LeaseError,
     postgres::upstream::UpstreamState,
     state::{agent::Agent, error::StepError},

@@ -11,7 +11,7 @@ use pgherd_core::{
 };
 
 use crate::{
-    archive::owed::bring_rest,
+    archive::upload::backlog::bring_rest,
     base::causes::describe_chain,
     lease::holding::LeaseError,
     state::{agent::Agent, error::StepError},

@@ -1,4 +1,4 @@
-//! Before a start on a full volume, deletes what that start would delete anyway. `archive/owed/full.rs` does the same for spare WAL.
+//! Before a start on a full volume, deletes what that start would delete anyway. `archive/upload/backlog/full_volume.rs` does the same for spare WAL.
 
 use crate::{
     base::{causes::describe_chain, file_work},

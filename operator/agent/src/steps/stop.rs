@@ -15,7 +15,7 @@ use pgherd_core::{
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::{
-    archive::owed,
+    archive::upload::backlog,
     base::clock::Boottime,
     lease::holding::{LeaseError, Seen},
     postgres::{
@@ -266,8 +266,8 @@ pub async fn shut_down(agent: &Agent) {
         // Of a timeline that nobody follows yet nothing is archived.
         let shared = history.ancestors.last().map_or(Lsn(0), |entry| entry.switch_lsn);
         let upto = if is_open { end } else { end.min(shared) };
-        let rest = owed::bring_rest(agent, (history, upto), segment_bytes, false, LAST_ARCHIVING);
-        Box::pin(rest).await.unwrap_or_else(|error| owed::warn_of(&error));
+        let rest = backlog::bring_rest(agent, (history, upto), segment_bytes, false, LAST_ARCHIVING);
+        Box::pin(rest).await.unwrap_or_else(|error| backlog::warn_of(&error));
     }
     if tenure.is_some() && is_spared(agent) {
         sleep_until(gone_at).await;

@@ -10,7 +10,7 @@ use super::{
     upstream::{locate, meet},
 };
 use crate::{
-    archive::diverged::Book,
+    archive::divergent::Book,
     base::file_work,
     lease::holding::LeaseError,
     postgres::{

@@ -8,7 +8,9 @@ use crate::support::{
     archive::{archive, ask, restore},
     takeover::{bring_up, first_register, session},
 };
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, state::archive::request::Answer};
+use pgherd_agent::{
+    archive::store_access::own_location, lease::store::MemoryRegister, state::archive::request::Answer,
+};
 use pgherd_test_kit::server::Server;
 use tokio::time::{Instant, sleep};
 

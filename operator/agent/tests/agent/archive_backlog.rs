@@ -3,7 +3,7 @@
 use std::fs;
 
 use pgherd_agent::{
-    archive::shared::own_location,
+    archive::store_access::own_location,
     lease::store::MemoryRegister,
     state::archive::{RecoverySource, request::Answer},
 };

@@ -3,7 +3,7 @@
 use std::{ffi::OsStr, fs::File, path::PathBuf};
 
 use pgherd_agent::{
-    archive::shared::own_location, lease::store::MemoryRegister, postgres::binaries::Binaries,
+    archive::store_access::own_location, lease::store::MemoryRegister, postgres::binaries::Binaries,
     volume::folders::list_names,
 };
 use pgherd_backup::wal::is_archived;

@@ -6,7 +6,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister};
 use pgherd_backup::wal::missing_segments;
 use pgherd_core::{
     agent_api::{InstanceStatus, VolumeFault},

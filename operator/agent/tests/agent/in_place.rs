@@ -4,7 +4,7 @@ use std::{fs, sync::Arc};
 
 use jiff::Timestamp;
 use nix::sys::signal::{Signal, kill};
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, postgres::stray};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, postgres::stray};
 use pgherd_core::{
     agent_api::{Bootstrap, InstanceConfig, Phase, RecoveryTarget},
     backup::record::BackupLocation,

@@ -2,7 +2,7 @@
 
 use std::{fs, iter::repeat};
 
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, postgres::stray};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, postgres::stray};
 use pgherd_backup::restore::{INCOMPLETE_MARKER, JOURNAL_NAME};
 use pgherd_core::{
     agent_api::{Bootstrap, InstanceConfig, InstanceStatus, Phase, RecoveryTarget, ReplicaSourcePolicy},

@@ -6,7 +6,8 @@ use std::{
 };
 
 use pgherd_agent::{
-    archive::shared::own_location, lease::store::MemoryRegister, steps::rebuild::rebuild, volume::folders::list_names,
+    archive::store_access::own_location, lease::store::MemoryRegister, steps::rebuild::rebuild,
+    volume::folders::list_names,
 };
 use pgherd_backup::wal::{is_archived, missing_segments};
 use pgherd_core::{

@@ -7,7 +7,7 @@ use crate::support::{
     Cluster, Instance,
     takeover::{bring_up, first_register},
 };
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister};
 use pgherd_core::backup::local::{LOCAL_BACKUP_PATH, LocalBackupOrder, LocalBackupRequest};
 use pgherd_test_kit::wait_until;
 use tokio::io::AsyncReadExt;

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, process::Command};
 
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister};
 use pgherd_core::{
     agent_api::{Bootstrap, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat},
     backup::record::{BackupLocation, ClusterLocation},

@@ -6,7 +6,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use pgherd_agent::{archive::timeline_numbers::PLACEHOLDER, lease::store::MemoryRegister, postgres::stray};
+use pgherd_agent::{archive::fetch::timeline_numbers::PLACEHOLDER, lease::store::MemoryRegister, postgres::stray};
 use pgherd_core::agent_api::Phase;
 use tokio::time::Instant;
 

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, fs, process::Command, sync::Arc, time::Duration
 use bytes::Bytes;
 use jiff::Timestamp;
 use pgherd_agent::{
-    archive::{shared::own_location, window::check_backups},
+    archive::{restorability::recovery_window::check_backups, store_access::own_location},
     lease::store::{MemoryRegister, RegisterStore},
     volume::folders,
 };

@@ -4,7 +4,7 @@
 use std::{fs, sync::Arc};
 
 use pgherd_agent::{
-    archive::{owner::claim_own, shared::own_location},
+    archive::{store_access::own_location, upload::owner::claim_own},
     lease::store::MemoryRegister,
     state::archive::request::Answer,
 };

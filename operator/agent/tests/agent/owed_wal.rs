@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, time::Duration};
 
 use pgherd_agent::{
-    archive::{kept, shared::own_location, window::check_backups},
+    archive::{restorability::recovery_window::check_backups, store_access::own_location, upload::retained_wal},
     lease::store::MemoryRegister,
     state::archive::request::Answer,
 };
@@ -89,7 +89,7 @@ async fn an_instance_that_does_not_stream_adds_nothing_to_an_archive_with_anothe
     tokio::time::sleep(Duration::from_secs(25)).await;
     for name in written.iter().filter(|name| **name != contested) {
         assert!(!is_archived(&store, &location, name).await.unwrap(), "{name} continues another history");
-        assert!(kept::find(&first.agent.layout, name).is_some(), "{name} is not kept");
+        assert!(retained_wal::find(&first.agent.layout, name).is_some(), "{name} is not kept");
     }
     drop(paused);
     first.terminate().await;

@@ -1,6 +1,6 @@
 //! The object store fails while a restore replays WAL.
 
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister};
 use pgherd_core::{
     agent_api::{Bootstrap, Phase, RecoveryTarget},
     backup::record::BackupLocation,

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, steps::rebuild::rebuild};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, steps::rebuild::rebuild};
 use pgherd_backup::{
     create::{BackupOptions, BackupProgress, run_backup},
     replication::{ConnectOptions, tls::PostgresTls},

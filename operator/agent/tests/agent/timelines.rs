@@ -4,7 +4,7 @@ use std::{fs, io, path::Path, time::Duration};
 
 use bytes::Bytes;
 use pgherd_agent::{
-    archive::shared::own_location,
+    archive::store_access::own_location,
     lease::store::MemoryRegister,
     state::archive::{RecoverySource, request::Answer},
 };

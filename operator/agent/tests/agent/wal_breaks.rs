@@ -3,7 +3,7 @@
 use std::{ffi::OsStr, fs, sync::Arc};
 
 use jiff::Timestamp;
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, postgres::binaries::Binaries};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, postgres::binaries::Binaries};
 use pgherd_backup::{store::ObjectStore, wal::segment_name};
 use pgherd_core::{
     agent_api::{Bootstrap, InstanceStatus, Phase, RecoveryTarget},

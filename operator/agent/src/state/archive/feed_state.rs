@@ -1,4 +1,4 @@
-//! What a standby cluster's instance remembers of the source's archive, so that [`crate::archive::feed`] seldom has to ask the object store.
+//! What a standby cluster's instance remembers of the source's archive, so that [`crate::archive::fetch::source_archive`] seldom has to ask the object store.
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! What a sealed member remembers of the WAL that it takes from the archive. [`crate::archive::newer`] downloads that WAL.
+//! What a sealed member remembers of the WAL that it takes from the archive. [`crate::archive::fetch::before_promotion`] downloads that WAL.
 
 use pgherd_backup::wal::WalError;
 use pgherd_core::postgres::{

@@ -74,7 +74,7 @@ pub struct TailUpload {
     pub is_complete: bool,
 }
 
-/// Reads and saves the files of tails, and decides nothing. The real one is in [`crate::archive::diverged`], and the simulation has its own.
+/// Reads and saves the files of tails, and decides nothing. The real one is in [`crate::archive::divergent`], and the simulation has its own.
 /// `wal` is the folder with the segments: the `pg_wal` of a data directory, or a copy of the tail. An error says why for people.
 #[async_trait]
 pub trait TailStorage: Send + Sync {

@@ -25,7 +25,7 @@ pub(crate) use self::{
 };
 use super::{data_dir, download, origin};
 use crate::{
-    archive::shared::own_location,
+    archive::store_access::own_location,
     postgres::{binaries::ProgramError, error::PostgresError, process::StopMode},
     state::{agent::Agent, error::StepError},
     tenure::keep::renew,

@@ -20,7 +20,7 @@ use super::{
     replay::{Recovered, RecoveryKind, Replay},
 };
 use crate::{
-    archive::shared::decide_retry_budget,
+    archive::store_access::decide_retry_budget,
     base::causes::describe_chain,
     lease::holding::LeaseError,
     observe::differences::{KEPT_SOURCE_FILES, SourceFiles},

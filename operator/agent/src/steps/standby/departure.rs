@@ -15,7 +15,7 @@ use pgherd_core::{
 use tokio::time::timeout;
 
 use crate::{
-    archive::owner::is_named_owner,
+    archive::upload::owner::is_named_owner,
     base::causes::describe_chain,
     postgres::sql::SqlError,
     state::{agent::Agent, status::observe_history},

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use pgherd_agent::archive::{shared::own_location, window::check_backups};
+use pgherd_agent::archive::{restorability::recovery_window::check_backups, store_access::own_location};
 use pgherd_core::agent_api::BackupVerdict;
 use pgherd_test_kit::server::Server;
 use tokio::time::{sleep, timeout};

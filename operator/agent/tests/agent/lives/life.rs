@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 use jiff::Timestamp;
-use pgherd_agent::archive::{barrier::pass_archive_barrier, window::check_backups};
+use pgherd_agent::archive::{restorability::recovery_window::check_backups, upload::barrier::pass_archive_barrier};
 use pgherd_backup::{
     create::{BackupProgress, IncrementalOptions, run_backup},
     prune::{PruneOptions, apply_prune, plan_prune},

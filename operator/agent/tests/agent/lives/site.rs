@@ -6,7 +6,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister};
 use pgherd_core::{
     agent_api::{Bootstrap, InstanceStatus, Phase, RecoveryTarget},
     backup::record::{ClusterLocation, StoreConfig},
@@ -109,7 +109,7 @@ impl Site {
         let pg_wal = self.primary.agent.layout.pgdata.join("pg_wal");
         wait_for(&self.primary, "archived", |status| {
             assert!(status.archive.last_error.is_none(), "archiving fails: {:?}", status.archive.last_error);
-            pgherd_agent::archive::kept::observe_ready(&pg_wal).unwrap().next().is_none()
+            pgherd_agent::archive::upload::retained_wal::observe_ready(&pg_wal).unwrap().next().is_none()
         })
         .await;
     }

@@ -4,7 +4,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use jiff::Timestamp;
 use pgherd_agent::{
-    archive::{barrier::pass_archive_barrier, kept::observe_ready, shared::own_location, window::check_backups},
+    archive::{
+        restorability::recovery_window::check_backups,
+        store_access::own_location,
+        upload::{barrier::pass_archive_barrier, retained_wal::observe_ready},
+    },
     lease::store::MemoryRegister,
     steps::seal::seal,
 };

@@ -3,7 +3,7 @@
 use std::fs;
 
 use jiff::Timestamp;
-use pgherd_agent::archive::shared::own_location;
+use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::{catalog::list_readable, wal::OWNER_NAME};
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat},

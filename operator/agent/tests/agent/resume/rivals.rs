@@ -7,7 +7,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use pgherd_agent::archive::shared::own_location;
+use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::{
     create::{BackupError, BackupPhase, BackupProgress, run_backup},
     prune::{PruneError, PruneOptions, apply_prune, plan_prune},

@@ -1,6 +1,6 @@
 //! A follower keeps up with its source without anybody's help, and says why when it can't.
 
-use pgherd_agent::archive::shared::own_location;
+use pgherd_agent::archive::store_access::own_location;
 use pgherd_core::agent_api::{Phase, RecoveryTarget, TroubleKind};
 
 use super::site::{Site, catch_up, count, follower, insert};

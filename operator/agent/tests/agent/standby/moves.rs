@@ -1,6 +1,6 @@
 //! A planned move to the other site loses nothing, and the former source returns without a copy.
 
-use pgherd_agent::archive::shared::own_location;
+use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::wal::segment_name;
 use pgherd_core::{
     agent_api::{Demand, InstanceStatus, Verdict},

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pgherd_agent::archive::shared::own_location;
+use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::recovery_plan::look_at_source;
 use pgherd_core::{
     agent_api::{Demand, InstanceConfig, InstanceStatus, TokenFate, TroubleKind, Verdict},

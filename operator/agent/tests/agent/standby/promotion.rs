@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pgherd_agent::{archive::shared::own_location, postgres::process::StopMode};
+use pgherd_agent::{archive::store_access::own_location, postgres::process::StopMode};
 use pgherd_backup::wal::is_archived;
 use pgherd_core::{
     agent_api::{Demand, FollowerStage, Phase, Reached, Verdict},

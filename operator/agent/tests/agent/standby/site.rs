@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use pgherd_agent::{archive::shared::own_location, lease::store::MemoryRegister, postgres::sql::Session};
+use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, postgres::sql::Session};
 use pgherd_core::{
     agent_api::{
         Bootstrap, Demand, FollowerStatus, InstanceStatus, Phase, Reached, RecoveryTarget, StandbyConfig, Verdict,

@@ -4,7 +4,7 @@
 //!
 //! One loop looks after all of it, and [`pgherd_core::backup::owed`] decides on each segment.
 
-mod full;
+mod full_volume;
 mod segments;
 
 use std::{ops::Range, sync::Arc, time::Duration};
@@ -20,8 +20,9 @@ use pgherd_core::{
 use tokio::time::{Instant, sleep, timeout};
 
 use self::segments::Round;
-use super::{diverged::look_after_tails, kept, upload::Author};
+use super::{retained_wal, writer::Author};
 use crate::{
+    archive::divergent::look_after_tails,
     base::{causes::describe_chain, file_work},
     postgres::upstream::UpstreamState,
     state::agent::Agent,
@@ -53,7 +54,7 @@ async fn settle(agent: &Agent, served_at: &mut Instant, complete: &mut Option<Ti
     if serves {
         *served_at = Instant::now();
     } else {
-        full::make_room(agent).await?;
+        full_volume::make_room(agent).await?;
     }
     let kept_bytes = observe_segment_bytes_in(&agent.layout.kept_wal());
     if agent.config().store.is_none() {
@@ -107,7 +108,7 @@ pub async fn keep_received(agent: &Agent) {
     let (Some(history), Some(sample)) = (agent.board.status().history, agent.server.last_sample()) else { return };
     let round = Round::new(agent, history, sample.replayed, sample.segment_bytes).doubting(Lsn::ZERO..ALL_WAL);
     let layout = agent.layout.clone();
-    let keep = move || kept::keep_quickly(&layout, &round.name_uploads(&layout)?);
+    let keep = move || retained_wal::keep_quickly(&layout, &round.name_uploads(&layout)?);
     if let Ok(Err(error)) = file_work::run(keep).await {
         tracing::warn!(error = %describe_chain(&error), "failed to keep the received WAL for the archive");
     }
@@ -132,7 +133,7 @@ pub async fn bring_rest(
 }
 
 /// Uploads what the archive has lost of `history` within these positions, as far as the primary still has it.
-pub(super) async fn bring_again(
+pub(in crate::archive) async fn bring_again(
     agent: &Agent,
     history: TimelineHistory,
     lost: Range<Lsn>,

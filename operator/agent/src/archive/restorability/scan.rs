@@ -16,16 +16,18 @@ use pgherd_core::{
     postgres::{lsn::Lsn, segment::Segment, timeline::TimelineHistory},
 };
 
-use super::{
-    lost::{Review, ReviewError},
-    owed::bring_again,
-    owner::validate_own,
-    push,
-    put_back::put_back,
-    rival::{self, find_rival},
-    shared::{observe_archived, own_location},
-};
+use super::lost_branches::{Review, ReviewError};
 use crate::{
+    archive::{
+        store_access::{observe_archived, own_location},
+        upload::{
+            archiver,
+            backlog::bring_again,
+            history_conflict::{self, find_rival},
+            missing_metadata::put_back,
+            owner::validate_own,
+        },
+    },
     base::causes::describe_chain,
     postgres::probe::Sample,
     state::{agent::Agent, archive::Refusal, status::observe_history},
@@ -41,9 +43,9 @@ const SEARCHED: u64 = 3;
 /// Where a primary archives, and how far it has got.
 #[derive(Clone, Debug)]
 pub(super) struct Writer {
-    pub(super) location: ClusterLocation,
-    pub(super) history: TimelineHistory,
-    pub(super) archived: Lsn,
+    pub(in crate::archive) location: ClusterLocation,
+    pub(in crate::archive) history: TimelineHistory,
+    pub(in crate::archive) archived: Lsn,
     /// It has written WAL up to here.
     written: Lsn,
     segment_bytes: u64,
@@ -52,7 +54,7 @@ pub(super) struct Writer {
 
 /// What a look found.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Found {
+pub(in crate::archive) struct Found {
     pub(super) judgement: Judgement,
     pub(super) summary: ArchiveScan,
     /// Something is still to be put back.
@@ -61,7 +63,7 @@ pub(super) struct Found {
 
 impl Writer {
     /// None on a standby, without a store, while the data directory is made or upgraded, and if pg_wal can't be read.
-    pub(super) fn observe(agent: &Agent, sample: &Sample) -> Option<Self> {
+    pub(in crate::archive) fn observe(agent: &Agent, sample: &Sample) -> Option<Self> {
         if sample.in_recovery || may_exist(&agent.layout.building_marker()) {
             return None;
         }
@@ -83,7 +85,7 @@ impl Writer {
         (self.written.bytes_since(self.archived) >= self.segment_bytes).then_some(self.archived)
     }
 
-    pub(super) async fn look(&self, agent: &Agent, survey: &mut Survey) -> Result<Found, Refusal> {
+    pub(in crate::archive) async fn look(&self, agent: &Agent, survey: &mut Survey) -> Result<Found, Refusal> {
         let location = &self.location;
         let store = ObjectStore::connect(&location.store).await.map_err(|error| Refusal::of(&error))?;
         let mut found = Found::default();
@@ -102,7 +104,7 @@ impl Writer {
         let rival = Box::pin(find_rival(agent, &store, location)).await?;
         if let Some(rival) = &rival {
             // The archiver of an idle database has not been refused yet.
-            push::note(agent, "", Err(&rival::describe(rival)));
+            archiver::note(agent, "", Err(&history_conflict::describe(rival)));
             disown(&mut found.judgement);
         }
         if let Some(first) = find_mendable(agent, &found.judgement).filter(|_| !found.is_unfinished) {
@@ -156,7 +158,11 @@ impl Writer {
     }
 
     /// The last time and position that the archived WAL in `span` proves. The time of an upload proves nothing: the archiver may lag.
-    pub(super) async fn find_end(&self, agent: &Agent, span: Range<Lsn>) -> Result<Option<(Timestamp, Lsn)>, WalError> {
+    pub(in crate::archive) async fn find_end(
+        &self,
+        agent: &Agent,
+        span: Range<Lsn>,
+    ) -> Result<Option<(Timestamp, Lsn)>, WalError> {
         let (bytes, next) = (self.segment_bytes, span.end.0 / self.segment_bytes);
         let (mut time, mut lsn) = (None, None);
         for number in next.saturating_sub(SEARCHED).max(span.start.0 / bytes)..next {

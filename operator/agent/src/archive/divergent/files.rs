@@ -5,12 +5,11 @@ use std::{fs, io, path::Path, time::Duration};
 use async_trait::async_trait;
 use pgherd_core::{backup::lost::LostBranch, postgres::lsn::Lsn};
 
+use super::{lost_commits, segments::name_tail};
 use crate::{
     archive::{
-        lost_tail,
-        shared::connect_own,
-        tail::name_tail,
-        upload::{WalFile, upload_divergent},
+        store_access::connect_own,
+        upload::writer::{WalFile, upload_divergent},
     },
     base::file_work,
     postgres::{binaries::Binaries, branch::OwnEnd, control::observe_control},
@@ -64,7 +63,7 @@ impl TailStorage for TailFiles {
     }
 
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {
-        Box::pin(lost_tail::find_lost(agent, wal, tail)).await
+        Box::pin(lost_commits::find_lost(agent, wal, tail)).await
     }
 
     async fn upload(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Result<TailUpload, String> {
@@ -84,7 +83,7 @@ impl TailStorage for TailFiles {
         lost: &LostBranch,
         timeout: Duration,
     ) -> Result<Option<LostBranch>, String> {
-        Box::pin(lost_tail::archive(agent, wal, tail, lost, timeout)).await
+        Box::pin(lost_commits::archive(agent, wal, tail, lost, timeout)).await
     }
 
     async fn copy(&self, agent: &Agent, wal: &Path, tail: &Tail, folder: &Path) -> Result<(), String> {
@@ -96,7 +95,7 @@ impl TailStorage for TailFiles {
         if (files.len() as u64).saturating_mul(tail.segment_bytes) > free / PARTS_OF_ROOM {
             return Err("the volume has no room for a copy".to_owned());
         }
-        files.extend(lost_tail::name_own_histories(wal, tail));
+        files.extend(lost_commits::name_own_histories(wal, tail));
         let folder = folder.to_owned();
         let copied = file_work::run(move || copy_files(&files, &folder)).await.map_err(io::Error::other).flatten();
         copied.map_err(|error| format!("a copy on the volume failed too: {error}"))

@@ -12,7 +12,7 @@ use pgherd_core::{
 
 use super::{find_primary, segments::Round};
 use crate::{
-    archive::{diverged::Book, shared::connect_own, upload::Author},
+    archive::{divergent::Book, store_access::connect_own, upload::writer::Author},
     base::causes::describe_chain,
     postgres::{control::needed_wal::observe_oldest_needed, process::ProcessState},
     state::agent::Agent,

@@ -8,8 +8,8 @@ use pgherd_backup::{
 use pgherd_core::backup::record::ClusterLocation;
 
 use super::{
-    push::await_turn,
-    upload::{ArchiveWriter, Author},
+    archiver::await_turn,
+    writer::{ArchiveWriter, Author},
 };
 use crate::state::{agent::Agent, archive::Refusal};
 

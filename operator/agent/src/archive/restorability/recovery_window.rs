@@ -13,11 +13,9 @@ use pgherd_core::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    push::await_turn,
-    scan::{Found, Writer},
-};
+use super::scan::{Found, Writer};
 use crate::{
+    archive::upload::archiver::await_turn,
     base::causes::describe_chain,
     state::{agent::Agent, archive::ArchiveScans},
 };

@@ -21,7 +21,7 @@ use pgherd_core::{
 };
 use tokio::{sync::Mutex, time::Instant};
 
-use super::kept;
+use super::upload::retained_wal;
 use crate::{
     base::causes::describe_chain,
     postgres::probe::Sample,
@@ -85,7 +85,7 @@ pub(super) async fn connect_own(agent: &Agent) -> Result<(ObjectStore, ClusterLo
 /// Up to where a primary has nothing left to archive: the start of the first segment that waits or is still written.
 pub(super) fn observe_archived(pgdata: &Path, sample: &Sample) -> Result<Lsn, VolumeError> {
     let (pg_wal, bytes) = (pgdata.join("pg_wal"), sample.segment_bytes.max(1));
-    let waiting = kept::observe_ready(&pg_wal)?.filter_map(|name| parse_segment_name(&name, bytes));
+    let waiting = retained_wal::observe_ready(&pg_wal)?.filter_map(|name| parse_segment_name(&name, bytes));
     Ok(Lsn(waiting.map(|(_, number)| number).fold(sample.received.0 / bytes, u64::min) * bytes))
 }
 

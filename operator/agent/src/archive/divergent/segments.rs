@@ -5,14 +5,13 @@ use std::path::Path;
 use pgherd_backup::wal::segment_name;
 use pgherd_core::{backup::branches::list_timelines_beyond, postgres::lsn::Lsn};
 
-use super::upload::WalFile;
-use crate::postgres::branch::OwnEnd;
+use crate::{archive::upload::writer::WalFile, postgres::branch::OwnEnd};
 
 /// A segment of the tail. pg_wal may not have it any more.
 #[derive(Clone, Debug)]
 pub(super) struct TailSegment {
-    pub(super) file: WalFile,
-    pub(super) begin: Lsn,
+    pub(in crate::archive) file: WalFile,
+    pub(in crate::archive) begin: Lsn,
     /// A recovery along this branch reads the segment under this name, and not under that of another of its timelines.
     pub(super) is_replayed: bool,
 }

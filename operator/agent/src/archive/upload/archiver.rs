@@ -10,13 +10,13 @@ use pgherd_core::{
 use tokio::time::{Instant, timeout};
 
 use super::{
-    kept::observe_ready,
     owner::{REMEDY, VALID, refuse_unmasked},
-    reset::note_if_reset,
-    shared::{Conflict, Shared, connect, own_location, resolve},
-    upload::{ArchiveWriter, Author},
+    retained_wal::observe_ready,
+    wal_reset::note_if_reset,
+    writer::{ArchiveWriter, Author},
 };
 use crate::{
+    archive::store_access::{Conflict, Shared, connect, own_location, resolve},
     base::clock::wall_time,
     postgres::config::Role,
     state::{agent::Agent, archive::Refusal},
@@ -27,7 +27,7 @@ use crate::{
 const ADMISSION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until this instance may archive, or says why it may not. That is no failure of the archive.
-pub(super) async fn await_turn(agent: &Agent) -> Result<(), String> {
+pub(in crate::archive) async fn await_turn(agent: &Agent) -> Result<(), String> {
     // A timeline is in the archive only once it is sure to be known to whoever is elected next: its number would be taken again.
     if leads(agent) && timeout(ADMISSION_TIMEOUT, agent.server.admission.await_passed()).await.is_err() {
         return Err(format!("archiving has not begun yet: {}", agent.server.admission.waits_for()));
@@ -41,7 +41,7 @@ pub(super) async fn await_turn(agent: &Agent) -> Result<(), String> {
 
 /// Archives one file, and begins with those that PostgreSQL will ask for next. Only the one that was asked for is answered
 /// for.
-pub(super) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &str) -> Result<(), Refusal> {
+pub(in crate::archive) async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &str) -> Result<(), Refusal> {
     let location = own_location(agent)
         .ok_or_else(|| Refusal::passing("no object store is configured, or the system identifier is not known yet"))?;
     let store = connect(&shared.cached, &location.store).await?;
@@ -125,7 +125,7 @@ fn segment_end(name: &str, segment_bytes: u64) -> Option<Lsn> {
 }
 
 /// Shows how the archiver fares.
-pub(super) fn note(agent: &Agent, name: &str, outcome: Result<&(), &Refusal>) {
+pub(in crate::archive) fn note(agent: &Agent, name: &str, outcome: Result<&(), &Refusal>) {
     let segment_bytes = agent.server.sample().map(|sample| sample.segment_bytes);
     let end = segment_bytes.and_then(|bytes| segment_end(name, bytes));
     if let (Ok(()), Some(end), Some(bytes)) = (outcome, end, segment_bytes) {

@@ -13,11 +13,9 @@ use pgherd_core::{
 };
 use tokio::time::Instant;
 
-use super::{
-    rival::{self, refuse_rival},
-    shared::observe_archived,
-};
+use super::history_conflict::{self, refuse_rival};
 use crate::{
+    archive::store_access::observe_archived,
     base::causes::describe_chain,
     postgres::probe::Sample,
     state::{
@@ -78,8 +76,8 @@ pub(super) async fn claim_without_server(
     let cluster = name_cluster(agent);
     let claimant = Claimant { origin: find_origin(&text), history, cluster: &cluster, was_owner: false, wal: None };
     claim_archive(store, location, &claimant).await.map_err(|error| refuse(&error))?;
-    let found = rival::find_rival_of(agent, store, location, history.clone(), true).await?;
-    found.map_or(Ok(()), |found| Err(rival::describe(&found)))
+    let found = history_conflict::find_rival_of(agent, store, location, history.clone(), true).await?;
+    found.map_or(Ok(()), |found| Err(history_conflict::describe(&found)))
 }
 
 /// Makes sure that the primary, whose history names this origin, has claimed the archive. It writes and remembers nothing.

@@ -19,7 +19,7 @@ use pgherd_core::{
 use tokio::time::timeout;
 
 use crate::{
-    archive::shared::own_location,
+    archive::store_access::own_location,
     base::causes::describe_chain,
     state::{agent::Agent, error::StepError},
     volume::{
@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// Nobody can write while the archive is asked: longer than this it is not waited for.
-pub(super) const TIMEOUT: Duration = Duration::from_secs(2);
+pub(in crate::archive) const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Keeps PostgreSQL from taking a number above `own` that the register knows.
 pub fn hold_known_numbers(pgdata: &Path, register: &Register, own: TimelineId) -> Result<(), StepError> {

@@ -20,9 +20,12 @@ use tokio::{
 };
 use tokio_util::task::AbortOnDropHandle;
 
-use super::{owner::validate_own, timeline_numbers::TIMEOUT};
+use super::timeline_numbers::TIMEOUT;
 pub use crate::state::archive::intake::{Intake, NewerWal, NewerWalError, Segment};
-use crate::{base::causes::describe_chain, state::agent::Agent, volume::wal_dir::is_diverged};
+use crate::{
+    archive::upload::owner::validate_own, base::causes::describe_chain, state::agent::Agent,
+    volume::wal_dir::is_diverged,
+};
 
 /// The download of one segment that the store is known to have may take this long.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(60);

@@ -20,13 +20,13 @@ use pgherd_core::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    lost::{describe, try_note},
-    shared::{connect_own, own_location},
-    tail::{TailSegment, name_tail},
-    upload::{ArchiveWriter, Author, STALL_TIMEOUT, WalFile},
-};
+use super::segments::{TailSegment, name_tail};
 use crate::{
+    archive::{
+        restorability::lost_branches::{describe, try_note},
+        store_access::{connect_own, own_location},
+        upload::writer::{ArchiveWriter, Author, STALL_TIMEOUT, WalFile},
+    },
     base::causes::describe_chain,
     state::{agent::Agent, archive::tails::Tail},
     volume::{folders::may_exist, inherited::read_text},
@@ -97,7 +97,7 @@ pub(super) fn name_own_histories(wal: &Path, tail: &Tail) -> Vec<WalFile> {
 /// Brings all of the tail into the archive, and returns the note about it that counts. No recovery along the served history may ever read
 /// these segments. That is certain only for timelines which that history has left or skipped, and only once the archive says so. None for
 /// any other timeline.
-pub(super) async fn archive(
+pub(in crate::archive) async fn archive(
     agent: &Agent,
     wal: &Path,
     tail: &Tail,

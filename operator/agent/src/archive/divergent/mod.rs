@@ -1,10 +1,12 @@
 //! The divergent tail: what an instance has beyond the served history. It is saved and reported before pg_rewind or a new copy discards
 //! it. The object store gets it, or else a folder on the volume. If neither has all of it, the data directory stays (I22).
 
-mod aside;
-mod book;
 mod files;
+mod lost_commits;
+mod moved_directory;
+mod records;
 mod retry;
+mod segments;
 
 use std::{path::Path, time::Duration};
 
@@ -14,7 +16,7 @@ use pgherd_core::{
     cluster::removal::commits::{Custody, Whereabouts},
 };
 
-pub use self::{aside::locate_commits_aside, book::Book, files::TailFiles, retry::look_after_tails};
+pub use self::{files::TailFiles, moved_directory::locate_commits_aside, records::Book, retry::look_after_tails};
 use crate::{
     base::causes::describe_chain,
     state::{

@@ -8,8 +8,9 @@ use pgherd_backup::{
 use pgherd_core::{agent_api::ArchiveFinding, backup::record::ClusterLocation, postgres::content::Content};
 use tokio::time::{Instant, timeout};
 
-use super::{shared::own_location, timeline_numbers::TIMEOUT};
+use super::timeline_numbers::TIMEOUT;
 use crate::{
+    archive::store_access::own_location,
     base::causes::describe_chain,
     postgres::lockout::wal::observe_unfinished_end,
     state::{agent::Agent, status::observe_origin},

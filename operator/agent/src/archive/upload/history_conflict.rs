@@ -13,9 +13,9 @@ use pgherd_core::{
 use tokio::time::Instant;
 
 use super::{
-    kept::observe_ready,
     owner::{REMEDY, VALID, sample_primary},
-    upload::compare,
+    retained_wal::observe_ready,
+    writer::compare,
 };
 use crate::{
     state::{
@@ -39,7 +39,7 @@ pub(super) async fn refuse_rival(
 }
 
 /// Says what is wrong, and what helps.
-pub(super) fn describe(Rival { branch, .. }: &Rival) -> Refusal {
+pub(in crate::archive) fn describe(Rival { branch, .. }: &Rival) -> Refusal {
     Refusal::lasting(format!(
         "the archive has another history on timeline {} after {}. This database has gone back in time, or a copy of it archives there. \
          If the cluster shows CommitsLost, restore these commits into a copy first. To archive again, {REMEDY}",
@@ -51,7 +51,7 @@ pub(super) fn describe(Rival { branch, .. }: &Rival) -> Refusal {
 ///
 /// # Errors
 /// [`Refusal`] if that is not known.
-pub(super) async fn find_rival(
+pub(in crate::archive) async fn find_rival(
     agent: &Agent,
     store: &ObjectStore,
     location: &ClusterLocation,

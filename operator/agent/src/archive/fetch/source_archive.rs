@@ -6,11 +6,9 @@ use std::path::Path;
 use pgherd_backup::wal::{self, WalError, WalName};
 use pgherd_core::postgres::timeline::TimelineId;
 
-use super::{
-    fetch::{Reader, fetch},
-    shared::{Shared, connect},
-};
+use super::own_archive::{Reader, fetch};
 use crate::{
+    archive::store_access::{Shared, connect},
     base::causes::describe_chain,
     state::{
         agent::Agent,
@@ -22,7 +20,7 @@ use crate::{
 };
 
 /// Answers `restore_command`. After any other answer than `Done`, PostgreSQL looks into pg_wal.
-pub(super) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &str, dest: &Path) -> Answer {
+pub(in crate::archive) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &str, dest: &Path) -> Answer {
     let (feed, generation) = (&agent.archive.feed, agent.server.postgres.generation());
     let mut sources = feed.source.subscribe();
     let source = sources.borrow_and_update().clone().filter(|_| !is_another_promoted(agent));
@@ -50,7 +48,7 @@ pub(super) async fn fetch_for_follower(agent: &Agent, shared: &Shared, name: &st
 }
 
 /// Ends the long pauses of an idle standby. They grow again if no WAL arrives.
-pub(super) fn expect_wal(agent: &Agent) -> Answer {
+pub(in crate::archive) fn expect_wal(agent: &Agent) -> Answer {
     tracing::info!("new WAL is expected, so the object store is asked more often");
     agent.archive.feed.stay_awake();
     Answer::Done

@@ -18,11 +18,12 @@ use tokio::{
     time::timeout,
 };
 
-use super::{
-    feed, fetch, kept, push,
-    shared::{Shared, resolve},
-};
 use crate::{
+    archive::{
+        fetch::{own_archive, source_archive},
+        store_access::{Shared, resolve},
+        upload::{archiver, retained_wal},
+    },
     base::causes::describe_chain,
     postgres::config::Role,
     state::{
@@ -107,7 +108,7 @@ async fn converse(agent: &Agent, shared: &Shared, stream: UnixStream) -> io::Res
             // The server has stopped. Its file must not arrive later, in the place of one that the next server asks for.
             Err(error) = read.read_u8() => return Err(error),
         },
-        Ok(Request::ExpectWal) => feed::expect_wal(agent),
+        Ok(Request::ExpectWal) => source_archive::expect_wal(agent),
         Err(error) => Answer::Failed(format!("malformed request: {error}")),
     };
     let mut text = serde_json::to_vec(&answer).map_err(io::Error::other)?;
@@ -125,25 +126,25 @@ async fn in_time(shared: &Shared, request: impl Future<Output = Answer>) -> Answ
 }
 
 async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &str) -> Answer {
-    if let Err(why) = push::await_turn(agent).await {
+    if let Err(why) = archiver::await_turn(agent).await {
         shared.uploads.forget();
         return Answer::Failed(why);
     }
-    let outcome = push::archive(agent, shared, path, name).await;
-    push::note(agent, name, outcome.as_ref());
+    let outcome = archiver::archive(agent, shared, path, name).await;
+    archiver::note(agent, name, outcome.as_ref());
     outcome.map_or_else(Answer::from, |()| Answer::Done)
 }
 
 async fn restore(agent: &Agent, shared: &Shared, name: &str, path: &str) -> Answer {
     let Some(dest) = resolve(agent, path) else { return Answer::Failed(format!("{path} is not in pg_wal")) };
     if matches!(agent.server.role(), Some(Role::Following { .. })) {
-        return in_time(shared, Box::pin(feed::fetch_for_follower(agent, shared, name, &dest))).await;
+        return in_time(shared, Box::pin(source_archive::fetch_for_follower(agent, shared, name, &dest))).await;
     }
-    match (agent.archive.recovery_source(), kept::find(&agent.layout, name)) {
-        (Some(source), _) => Box::pin(fetch::fetch_for_recovery(agent, shared, &source, name, &dest)).await,
+    match (agent.archive.recovery_source(), retained_wal::find(&agent.layout, name)) {
+        (Some(source), _) => Box::pin(own_archive::fetch_for_recovery(agent, shared, &source, name, &dest)).await,
         (None, Some(kept)) => copy_kept(&kept, &dest).await,
         (None, None) => tokio::select! {
-            answer = in_time(shared, Box::pin(fetch::fetch_for_standby(agent, shared, name, &dest))) => answer,
+            answer = in_time(shared, Box::pin(own_archive::fetch_for_standby(agent, shared, name, &dest))) => answer,
             // Nobody's WAL is wanted any more, and an election waits for this server to replay what it has.
             () = agent.server.await_detached() => Answer::Failed("this standby follows no primary at present".to_owned()),
         },

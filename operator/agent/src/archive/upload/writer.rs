@@ -14,27 +14,27 @@ use pgherd_core::{
 use tokio::{task::JoinSet, time::timeout};
 
 use super::{
+    history_conflict::{describe, find_first_own, refuse_rival},
     owner::{claim_again, claim_own, claim_without_server, refuse_unmasked, validate_named_owner},
-    rival::{describe, find_first_own, refuse_rival},
-    shared::observe_window,
 };
 use crate::{
+    archive::store_access::observe_window,
     base::causes::describe_chain,
     state::{agent::Agent, archive::Refusal},
 };
 
 /// The checks and an upload are given up once the store has answered nothing for this time.
-pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+pub(in crate::archive) const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A file on the volume, and its name in the archive.
 #[derive(Clone, Debug)]
-pub(super) struct WalFile {
-    pub(super) name: String,
-    pub(super) path: PathBuf,
+pub(in crate::archive) struct WalFile {
+    pub(in crate::archive) name: String,
+    pub(in crate::archive) path: PathBuf,
 }
 
 /// Whose WAL is to be written. That decides what the archive is compared with.
-pub(super) enum Author {
+pub(in crate::archive) enum Author {
     /// This instance's server tells the history, or has done so until it stopped.
     Running,
     /// The same, and the store is asked for its owner even if that is known, because `owner.json` may be gone.
@@ -53,7 +53,7 @@ pub(super) enum Author {
 
 impl Author {
     /// The WAL in the folder `wal` lies on the primary's history `served` up to `shared_to`.
-    pub(super) fn behind(
+    pub(in crate::archive) fn behind(
         origin: Option<&str>,
         served: &TimelineHistory,
         shared_to: Lsn,
@@ -66,12 +66,12 @@ impl Author {
 }
 
 /// The right to write to the archive for now.
-pub(super) struct ArchiveWriter(Uploader);
+pub(in crate::archive) struct ArchiveWriter(Uploader);
 
 impl ArchiveWriter {
     /// # Errors
     /// [`Refusal`]: then nothing may be written there.
-    pub(super) async fn open(
+    pub(in crate::archive) async fn open(
         agent: &Agent,
         store: &ObjectStore,
         location: &ClusterLocation,
@@ -124,7 +124,7 @@ impl ArchiveWriter {
     ///
     /// # Errors
     /// The first error that `judge` returns, or that no file has arrived for [`STALL_TIMEOUT`].
-    pub(super) async fn upload_all(
+    pub(in crate::archive) async fn upload_all(
         &self,
         destination: &Destination,
         files: &[WalFile],
@@ -154,7 +154,7 @@ impl ArchiveWriter {
 }
 
 /// Uploads the files of a divergent tail under `prefix`. No recovery reads there, so any archive may get them.
-pub(super) async fn upload_divergent(
+pub(in crate::archive) async fn upload_divergent(
     agent: &Agent,
     store: &ObjectStore,
     location: &ClusterLocation,

@@ -3,7 +3,7 @@
 //! removes what its source does not have, and a data directory that was moved aside goes once its successor streams: none of
 //! them reaches this folder. Segments get a second name there, which takes neither time nor room. So that nothing is written
 //! into such a file, a server runs with `wal_recycle = off` for as long as the folder is there. Uploads nothing: that is
-//! [`crate::archive::owed`].
+//! [`crate::archive::upload::backlog`].
 
 use std::{
     fs, io,

@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::sleep;
 
-use super::kept;
+use super::retained_wal;
 use crate::{
     base::{causes::describe_chain, file_work, layout::Layout},
     postgres::config::Role,
@@ -55,10 +55,13 @@ async fn show_count(agent: &Agent) {
 fn count(layout: &Layout, with_pg_wal: bool) -> (u64, bool) {
     let local = if with_pg_wal { LocalState::read(&layout.pgdata) } else { Ok(None) };
     let has_led = local.as_ref().is_ok_and(|local| local.as_ref().is_some_and(|local| local.was_primary));
-    let ready =
-        if has_led { kept::observe_ready(&layout.pgdata.join("pg_wal")).map(Vec::from_iter) } else { Ok(Vec::new()) };
+    let ready = if has_led {
+        retained_wal::observe_ready(&layout.pgdata.join("pg_wal")).map(Vec::from_iter)
+    } else {
+        Ok(Vec::new())
+    };
     // A segment is kept before its mark goes, so this order misses none.
-    let listings = [ready, kept::observe(layout)];
+    let listings = [ready, retained_wal::observe(layout)];
     let names: BTreeSet<&String> = listings.iter().flatten().flatten().collect();
     (names.len() as u64, local.is_ok() && listings.iter().all(Result::is_ok))
 }

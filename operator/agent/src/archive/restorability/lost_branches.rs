@@ -34,16 +34,16 @@ pub(super) enum ReviewError {
 
 /// One look of the primary at its own archive.
 pub(super) struct Review<'a> {
-    pub(super) store: &'a ObjectStore,
-    pub(super) location: &'a ClusterLocation,
-    pub(super) register: &'a Register,
-    pub(super) archiver: Archiver<'a>,
+    pub(in crate::archive) store: &'a ObjectStore,
+    pub(in crate::archive) location: &'a ClusterLocation,
+    pub(in crate::archive) register: &'a Register,
+    pub(in crate::archive) archiver: Archiver<'a>,
     /// When this PostgreSQL was started.
     pub(super) started_at: Option<Timestamp>,
 }
 
 /// The note about a branch that was found just now.
-pub(super) fn describe(
+pub(in crate::archive) fn describe(
     Branch { timeline, from, to }: Branch,
     fate: BranchVerdict,
     last_commit: Option<Timestamp>,
@@ -62,7 +62,11 @@ pub(super) fn describe(
 }
 
 /// Writes a note, and returns the one that counts. Commits are reported even if the store takes no writes.
-pub(super) async fn try_note(store: &ObjectStore, location: &ClusterLocation, branch: LostBranch) -> LostBranch {
+pub(in crate::archive) async fn try_note(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    branch: LostBranch,
+) -> LostBranch {
     note(store, location, &branch).await.unwrap_or_else(|error| {
         tracing::warn!(error = %describe_chain(&error), "failed to note WAL that the present history lacks");
         branch
@@ -84,7 +88,7 @@ fn is_about_rival(note: &LostBranch, rival: Branch) -> bool {
 
 impl Review<'_> {
     /// Notes the branches that are new, carries out a user's `dismissal`, and returns the lost commits that are kept.
-    pub(super) async fn run(
+    pub(in crate::archive) async fn run(
         &self,
         branches: &[Branch],
         rival: Option<Rival>,

@@ -9,13 +9,15 @@ use pgherd_core::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{
-    owner::validate_own,
-    shared::{Shared, connect, decide_retry_budget, observe_window, own_location},
-};
-use crate::state::{
-    agent::Agent,
-    archive::{RecoverySource, Refusal, request::Answer},
+use crate::{
+    archive::{
+        store_access::{Shared, connect, decide_retry_budget, observe_window, own_location},
+        upload::owner::validate_own,
+    },
+    state::{
+        agent::Agent,
+        archive::{RecoverySource, Refusal, request::Answer},
+    },
 };
 
 /// A standby that found the store failing leaves it alone for so long: it asks for several files in a row at its start.
@@ -41,7 +43,7 @@ pub(super) enum Reader {
 }
 
 /// A standby has another source of WAL, the primary, to which PostgreSQL goes on as soon as this one has failed.
-pub(super) async fn fetch_for_standby(agent: &Agent, shared: &Shared, name: &str, dest: &Path) -> Answer {
+pub(in crate::archive) async fn fetch_for_standby(agent: &Agent, shared: &Shared, name: &str, dest: &Path) -> Answer {
     if is_from_the_future(agent, name) {
         return Answer::Absent;
     }
@@ -84,7 +86,7 @@ async fn fetch_own(
 }
 
 /// A recovery to a target has no other source, and PostgreSQL ends if it gets no sure answer.
-pub(super) async fn fetch_for_recovery(
+pub(in crate::archive) async fn fetch_for_recovery(
     agent: &Agent,
     shared: &Shared,
     source: &RecoverySource,

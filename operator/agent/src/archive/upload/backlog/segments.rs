@@ -14,9 +14,11 @@ use pgherd_core::{
 
 use crate::{
     archive::{
-        kept,
-        shared::{connect_own, own_location},
-        upload::{ArchiveWriter, Author, WalFile},
+        store_access::{connect_own, own_location},
+        upload::{
+            retained_wal,
+            writer::{ArchiveWriter, Author, WalFile},
+        },
     },
     base::{causes::describe_chain, layout::Layout},
     state::agent::Agent,
@@ -64,10 +66,10 @@ impl Round {
         let (pg_wal, is_full) = (layout.pgdata.join("pg_wal"), self.situation.needed_from.is_some());
         let mut all = BTreeMap::<String, (bool, Option<InPgWal>)>::new();
         all.extend(list_names(&pg_wal)?.into_iter().map(|name| (name, (false, Some(InPgWal::Unmarked)))));
-        for name in kept::observe_ready(&pg_wal)? {
+        for name in retained_wal::observe_ready(&pg_wal)? {
             all.entry(name).and_modify(|(_, in_pg_wal)| *in_pg_wal = Some(InPgWal::Ready));
         }
-        for name in kept::observe(layout)? {
+        for name in retained_wal::observe(layout)? {
             all.entry(name).or_default().0 = true;
         }
         let decide = |(name, (is_kept, in_pg_wal)): (String, _)| {
@@ -94,7 +96,9 @@ impl Round {
         for (name, handling) in self.decide(&agent.layout).map_err(|error| describe_chain(&error))? {
             match handling {
                 Handling::Upload | Handling::UploadAndDelete => uploads.push((name, handling)),
-                Handling::Forget => kept::forget(&agent.layout, &name).map_err(|error| describe_chain(&error))?,
+                Handling::Forget => {
+                    retained_wal::forget(&agent.layout, &name).map_err(|error| describe_chain(&error))?
+                }
                 Handling::Delete | Handling::Stay => spare.extend(SpareSegment::prove(&name, handling, None)),
             }
         }
@@ -143,7 +147,7 @@ fn find_first_timeline(layout: &Layout, timeline: TimelineId) -> TimelineId {
 
 /// The file of this name among the kept segments, or else in pg_wal.
 fn locate(layout: &Layout, name: &str) -> WalFile {
-    let path = kept::find(layout, name).unwrap_or_else(|| layout.pgdata.join("pg_wal").join(name));
+    let path = retained_wal::find(layout, name).unwrap_or_else(|| layout.pgdata.join("pg_wal").join(name));
     WalFile { path, name: name.to_owned() }
 }
 
@@ -162,7 +166,7 @@ fn release(layout: &Layout, file: &WalFile, outcome: Result<PushOutcome, WalErro
         }
         Err(error) => return Err(error),
     }
-    if is_kept && let Err(error) = kept::forget(layout, name) {
+    if is_kept && let Err(error) = retained_wal::forget(layout, name) {
         tracing::warn!(error = %describe_chain(&error), "failed to remove WAL that is archived");
     }
     let status = layout.pgdata.join("pg_wal/archive_status");
