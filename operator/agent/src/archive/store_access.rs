@@ -1,4 +1,4 @@
-//! What the conversations with PostgreSQL share: the store's client, and files that are worked on ahead.
+//! The object store's client, and the transfers that run ahead of PostgreSQL's requests. Uploads and downloads share both.
 
 use std::{
     path::{Component, Path, PathBuf},

@@ -14,7 +14,7 @@ use pgherd_core::{
 };
 
 use crate::{
-    archive::upload::owner::{REMEDY, refuse},
+    archive::upload::{owner::refuse, preconditions::REMEDY},
     base::causes::describe_chain,
     state::{agent::Agent, error::StepError},
     volume::local_state::write_durably,

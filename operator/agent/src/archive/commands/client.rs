@@ -1,5 +1,5 @@
-//! `pgherd archive-wal` and `pgherd restore-wal`: what PostgreSQL calls for its WAL. They only ask the agent over the unix
-//! socket; without an agent nothing is known, which is not the same as "absent".
+//! `pgherd archive-wal` and `pgherd restore-wal`, which PostgreSQL runs for each file. They only ask the agent over its Unix socket.
+//! If the agent does not answer, they report a failure, and never a missing file.
 
 use std::{
     io::{self, BufRead, BufReader, Write},

@@ -1,5 +1,5 @@
-//! The WAL archive's local end: a unix socket on which archive_command and restore_command ask the agent, which alone has
-//! the store's credentials. Only a primary archives; a standby never does.
+//! The Unix socket on which the agent answers `archive_command` and `restore_command`. Only the agent has the store's credentials.
+//! Only a primary archives.
 
 use std::{
     fs, io,

@@ -1,4 +1,4 @@
-//! Bringing WAL from the archive to PostgreSQL.
+//! Downloads the files that `restore_command` asks for from this cluster's archive.
 
 use std::{path::Path, time::Duration};
 

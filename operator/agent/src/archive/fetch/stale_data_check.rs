@@ -1,5 +1,5 @@
 //! Asks the archive whether it has WAL that a data directory lacks, or has got another owner. It writes nothing. A store that is slow
-//! is not waited for, and [`super::lost`] makes up for that check later.
+//! is not waited for, and `restorability/lost_branches.rs` makes up for that check later.
 
 use pgherd_backup::{
     store::ObjectStore,

@@ -1,5 +1,5 @@
-//! The net under the gate (I21). With each look at the store, the primary notes the WAL that its history lacks, and reports the notes
-//! that are about lost commits. Retention keeps those restorable.
+//! Finds archived WAL that the primary's history lacks (I21), also if the check before the promotion has missed it. The primary writes a note
+//! about it into the store, and reports lost commits. Retention keeps those commits restorable.
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_backup::{

@@ -1,5 +1,5 @@
-//! When the primary looks at the store, and what it shows of that. It alone looks: the operator has no credentials. Between looks the
-//! end of the window follows the archiver.
+//! Schedules the scans of the store, and reports the recovery window. The primary does this, because the operator has no credentials.
+//! Between two scans, the end of the window follows the archiver.
 
 use std::{
     collections::BTreeSet,

@@ -1,4 +1,4 @@
-//! One look of the primary at its place in the store: it puts back what it can, then has the rest judged.
+//! One scan of the cluster's backups and WAL. The primary uploads the missing files that it still has, and then finds what can be restored.
 
 use std::{ops::Range, time::Duration};
 

@@ -1,4 +1,4 @@
-//! Bringing WAL into the archive.
+//! Uploads the files that the archiver of a running primary asks for.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use pgherd_core::{
 use tokio::time::{Instant, timeout};
 
 use super::{
-    owner::{REMEDY, VALID, refuse_unmasked},
+    preconditions::{REMEDY, VALID, refuse_unmasked},
     retained_wal::observe_ready,
     wal_reset::note_if_reset,
     writer::{ArchiveWriter, Author},

@@ -1,5 +1,5 @@
-//! The archive barrier: everything up to now is in the archive, or it is said that it is not. For a backup of an idle
-//! database, whose last WAL would otherwise stay in an open segment.
+//! Waits until the archive has all WAL up to now, or reports that it does not. The backup of an idle database needs this, because its last
+//! WAL would stay in an open segment.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The part of a living cluster in `spec.backup.restoreOnCreate`. Every instance refuses the knocks of newcomers. The holder keeps
-//! `current.json` up to date, and deletes it when the field is gone. Nothing is written while nothing changes.
+//! Shows a new cluster with `spec.backup.restoreOnCreate` that this cluster still runs. Every instance refuses its requests to take the
+//! archive over. The primary keeps `current.json` up to date, and deletes it when the field is removed. An idle cluster writes nothing.
 
 use std::{sync::Arc, time::Duration};
 

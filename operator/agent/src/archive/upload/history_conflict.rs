@@ -3,7 +3,7 @@
 
 use pgherd_backup::{
     store::ObjectStore,
-    wal::{Rival, VolumeWal, find_first_timeline},
+    wal::{self, Rival, VolumeWal, find_first_timeline},
 };
 use pgherd_core::{
     backup::record::ClusterLocation,
@@ -13,9 +13,8 @@ use pgherd_core::{
 use tokio::time::Instant;
 
 use super::{
-    owner::{REMEDY, VALID, sample_primary},
+    preconditions::{REMEDY, VALID, build_uploader, sample_primary},
     retained_wal::observe_ready,
-    writer::compare,
 };
 use crate::{
     state::{
@@ -82,6 +81,16 @@ pub(super) async fn find_rival_of(
     let rival = compare(agent, store, location, &own).await?;
     *book = Some(RivalFinding { of, rival, at: Instant::now() });
     Ok(rival)
+}
+
+/// The other history that the archive has beside this WAL, if there is one. It only reads.
+pub(super) async fn compare(
+    agent: &Agent,
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    own: &VolumeWal,
+) -> Result<Option<Rival>, Refusal> {
+    wal::find_rival(&build_uploader(agent, store, location)?, own).await.map_err(|error| Refusal::of(&error))
 }
 
 /// The data's history, and whether this instance has written its newest timeline.

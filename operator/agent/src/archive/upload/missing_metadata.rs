@@ -1,4 +1,5 @@
-//! What is written once, and so is absent from a new place and the first to expire in an old one: `owner.json` and the histories.
+//! Uploads `owner.json` and the timeline histories again if the store lacks them. They are written only once, so a new prefix does not have
+//! them, and a lifecycle rule deletes them first.
 
 use pgherd_backup::{
     store::ObjectStore,

@@ -8,6 +8,7 @@ pub mod current_cluster;
 pub(super) mod history_conflict;
 pub mod missing_metadata;
 pub mod owner;
+pub mod preconditions;
 pub mod retained_wal;
 mod wal_reset;
 pub(super) mod writer;

@@ -1,7 +1,7 @@
-//! Whether the archive is this cluster's own. Asked before the first file is written there and before anything of it is used here: another
-//! copy of the same data has the same system identifier, and the same names for other WAL.
+//! Checks with `owner.json` that the archive belongs to this cluster, before the first upload and the first download. Another copy of the
+//! same data has the same system identifier, and uses the same file names for other WAL.
 
-use std::{fs, time::Duration};
+use std::fs;
 
 use pgherd_backup::{
     store::ObjectStore,
@@ -13,30 +13,19 @@ use pgherd_core::{
 };
 use tokio::time::Instant;
 
-use super::history_conflict::{self, refuse_rival};
+use super::{
+    history_conflict::{self, refuse_rival},
+    preconditions::{REMEDY, VALID, refuse_unmasked, sample_primary},
+};
 use crate::{
     archive::store_access::observe_archived,
     base::causes::describe_chain,
-    postgres::probe::Sample,
     state::{
         agent::Agent,
         archive::{OwnerFinding, Refusal},
     },
     volume::folders::may_exist,
 };
-
-/// What helps where a place is another cluster's.
-pub const REMEDY: &str = "set another spec.backup.objectStore.prefix";
-/// What may change is asked again after this time: PostgreSQL tries all the time.
-pub const VALID: Duration = Duration::from_secs(30);
-
-/// Keeps the WAL of a copy out of the store until its data is proven to be masked.
-pub(crate) fn refuse_unmasked(agent: &Agent) -> Result<(), String> {
-    match agent.config().awaits_masking {
-        true => Err("the data of this copy is not proven to be masked".to_owned()),
-        false => Ok(()),
-    }
-}
 
 /// Makes the archive this cluster's own, or says whose it is. It also makes sure that this instance's WAL continues the archive.
 ///
@@ -163,15 +152,6 @@ async fn prove(agent: &Agent, store: &ObjectStore, location: &ClusterLocation, c
         *book = Some(OwnerFinding { location: location.clone(), origin, answer: answer.clone(), until, was_owner });
     }
     answer
-}
-
-/// None unless PostgreSQL runs as primary. It archives right after a promotion, while the last sample still shows a standby.
-pub(super) async fn sample_primary(agent: &Agent) -> Option<Sample> {
-    let mut sample = agent.server.sample()?;
-    if sample.in_recovery {
-        sample = agent.server.sample_now().await.inspect_err(|error| tracing::debug!(%error, "no sample")).ok()?;
-    }
-    (!sample.in_recovery).then_some(sample)
 }
 
 /// Turns the error into a refusal that says what helps.

@@ -1,9 +1,9 @@
-//! WAL that this instance wrote as a primary, or held at its promotion, and that the archive may lack. It is in a folder of the volume that WAL is written to. A
-//! standby archives nothing and removes old segments although they are marked as ready (`XLogArchiveCheckDone`), pg_rewind
-//! removes what its source does not have, and a data directory that was moved aside goes once its successor streams: none of
-//! them reaches this folder. Segments get a second name there, which takes neither time nor room. So that nothing is written
-//! into such a file, a server runs with `wal_recycle = off` for as long as the folder is there. Uploads nothing: that is
-//! [`crate::archive::upload::backlog`].
+//! Retains segments that the archive may lack, as hard links in a folder beside `pg_wal`. This instance wrote them as a primary, or held
+//! them at its promotion. [`super::backlog`] uploads them.
+//!
+//! Without the links they would be lost. A standby deletes old segments although they are marked as ready (`XLogArchiveCheckDone`),
+//! pg_rewind deletes what its source lacks, and a data directory that was moved aside is deleted once its successor streams.
+//! While the folder exists, the server runs with `wal_recycle = off`, so that it overwrites no linked file.
 
 use std::{
     fs, io,

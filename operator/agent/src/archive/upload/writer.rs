@@ -5,20 +5,20 @@ use std::{path::PathBuf, time::Duration};
 
 use pgherd_backup::{
     store::ObjectStore,
-    wal::{self, Destination, PushOutcome, Rival, Uploader, Uploads, VolumeWal, WalError},
+    wal::{Destination, PushOutcome, Uploader, Uploads, VolumeWal, WalError},
 };
 use pgherd_core::{
-    backup::{record::ClusterLocation, windows::Beside},
+    backup::record::ClusterLocation,
     postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
 use tokio::{task::JoinSet, time::timeout};
 
 use super::{
-    history_conflict::{describe, find_first_own, refuse_rival},
-    owner::{claim_again, claim_own, claim_without_server, refuse_unmasked, validate_named_owner},
+    history_conflict::{compare, describe, find_first_own, refuse_rival},
+    owner::{claim_again, claim_own, claim_without_server, validate_named_owner},
+    preconditions::build_uploader,
 };
 use crate::{
-    archive::store_access::observe_window,
     base::causes::describe_chain,
     state::{agent::Agent, archive::Refusal},
 };
@@ -163,21 +163,4 @@ pub(in crate::archive) async fn upload_divergent(
 ) -> Result<(), String> {
     let writer = ArchiveWriter(build_uploader(agent, store, location).map_err(|refusal| refusal.text)?);
     writer.upload_all(&Destination::Divergent(prefix.to_owned()), files, |_, outcome| outcome.map(drop)).await
-}
-
-/// The other history that the archive has beside this WAL, if there is one. It only reads.
-pub(super) async fn compare(
-    agent: &Agent,
-    store: &ObjectStore,
-    location: &ClusterLocation,
-    own: &VolumeWal,
-) -> Result<Option<Rival>, Refusal> {
-    wal::find_rival(&build_uploader(agent, store, location)?, own).await.map_err(|error| Refusal::of(&error))
-}
-
-/// All uploaders of an agent share one room, so together they take no more memory than PostgreSQL can spare.
-fn build_uploader(agent: &Agent, store: &ObjectStore, location: &ClusterLocation) -> Result<Uploader, Refusal> {
-    refuse_unmasked(agent).map_err(Refusal::passing)?;
-    let (window, room) = (observe_window(agent, Beside::Server), agent.archive.upload_room.clone());
-    Ok(Uploader { store: store.clone(), location: location.clone(), window, room })
 }
