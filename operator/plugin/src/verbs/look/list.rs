@@ -174,7 +174,7 @@ fn parse_since(text: &str, now: &Zoned) -> Result<Timestamp> {
 
 /// A replica that streams, so that the search does not slow the primary, or else the primary.
 pub(crate) fn choose_reader<'a>(cluster: &'a Value, command: &str) -> Result<&'a str> {
-    let streams = |member: &&Value| member["role"] == "replica" && member["phase"] == Reason::Streaming.as_str();
+    let streams = |member: &&Value| member["role"] == "replica" && member["phase"] == Reason::Replica.as_str();
     let replica = cluster.items("status.members").iter().find(streams).map(|member| member.text("pod"));
     match replica.or(cluster.given("status.primary")) {
         Some(pod) if cluster.at("spec.instances") != 0 => Ok(pod),
@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn a_replica_reads_the_archive_if_one_streams() {
-        let members = json!([{"pod": "c-1", "role": "replica", "phase": "Restoring"}, {"pod": "c-2", "role": "replica", "phase": "Streaming"}]);
+        let members = json!([{"pod": "c-1", "role": "replica", "phase": "Restoring"}, {"pod": "c-2", "role": "replica", "phase": "Replica"}]);
         let mut cluster = json!({"spec": {"instances": 3}, "status": {"primary": "c-0", "members": members}});
         assert_eq!(choose_reader(&cluster, "list-losses").unwrap(), "c-2");
         cluster["status"]["members"] = json!([]);
