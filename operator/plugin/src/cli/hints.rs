@@ -7,7 +7,7 @@ use crate::error::FIND_OPERATOR;
 
 const EDIT: &str = "kubectl edit pgc CLUSTER";
 /// The verbs, what pgherd offers for them, and the command.
-const HINTS: [(&[&str], &str, &str); 19] = [
+const HINTS: [(&[&str], &str, &str); 20] = [
     (
         &["logs", "log"],
         "This shows the logs of all instances",
@@ -29,6 +29,11 @@ const HINTS: [(&[&str], &str, &str); 19] = [
         &["hibernate", "fencing"],
         "This stops all instances until you scale up again, and keeps their volumes",
         "kubectl scale pgc CLUSTER --replicas=0",
+    ),
+    (
+        &["hibernate off", "fencing off"],
+        "This starts the instances again",
+        "kubectl scale pgc CLUSTER --replicas=NUMBER",
     ),
     (&["reload", "edit-config"], "pgherd applies spec.postgresql.parameters by itself", EDIT),
     (&["show-config"], "This shows the cluster's settings", "kubectl get pgc CLUSTER -o yaml"),
@@ -75,7 +80,6 @@ pub(crate) fn find_hint(error: &clap::Error, mut words: impl Iterator<Item = Str
         return None;
     }
     let verb = error.get(ContextKind::InvalidSubcommand)?.to_string();
-    let (_, sentence, command) = HINTS.iter().find(|(verbs, ..)| verbs.contains(&verb.as_str()))?;
     let (mut flags, mut operands) = (Vec::new(), Vec::new());
     while let Some(word) = words.next() {
         match PLACE_FLAGS.iter().find_map(|flag| word.strip_prefix(flag)) {
@@ -85,6 +89,9 @@ pub(crate) fn find_hint(error: &clap::Error, mut words: impl Iterator<Item = Str
         }
     }
     let operands = operands.iter().skip_while(|word| **word != verb).skip(1);
+    let find = |words: &str| HINTS.iter().find(|(verbs, ..)| verbs.contains(&words));
+    let (_, sentence, command) =
+        operands.clone().next().and_then(|next| find(&format!("{verb} {next}"))).or_else(|| find(&verb))?;
     let cluster =
         operands.filter(|word| !SUBCOMMANDS.contains(&word.as_str())).find_map(|word| parse_cluster(word).ok());
     let command = command.replace("CLUSTER", cluster.as_deref().unwrap_or("CLUSTER"));

@@ -95,6 +95,7 @@ fn the_verb_of_another_tool_gets_a_hint_for_the_cluster_that_was_named() {
         ("pgherd logs cluster shop", "pgherd.dev/cluster=shop -c postgres"),
         ("pgherd -n prod log pgc/shop -f", "pgherd.dev/cluster=shop -c postgres --prefix -n prod"),
         ("pgherd hibernate on -n prod shop", "kubectl scale pgc shop --replicas=0 -n prod"),
+        ("pgherd fencing off shop", "starts the instances again: kubectl scale pgc shop --replicas=NUMBER"),
         ("pgherd reinit", "kubectl pgherd rebuild CLUSTER POD"),
     ] {
         assert!(hint(line).unwrap().contains(words), "{line}: {:?}", hint(line));
