@@ -102,3 +102,20 @@ fn the_verb_of_another_tool_gets_a_hint_for_the_cluster_that_was_named() {
     }
     assert_eq!(hint("pgherd staus shop"), None, "clap suggests the similar verb");
 }
+
+const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs");
+
+#[test]
+fn the_manual_teaches_no_verb_or_flag_that_the_help_hides() {
+    let (cli, commands) = (Cli::command(), regex::Regex::new(r"kubectl pgherd ([a-z-]+)([^`|\n]*)").unwrap());
+    let pages = walkdir::WalkDir::new(DOCS).into_iter().map(|entry| entry.unwrap().into_path());
+    for page in pages.filter(|path| path.extension().is_some_and(|ending| ending == "md")) {
+        for found in commands.captures_iter(&std::fs::read_to_string(&page).unwrap()) {
+            let (line, [name, rest]) = found.extract();
+            let Some(verb) = cli.find_subcommand(name) else { continue };
+            let mut hidden = verb.get_arguments().filter(|flag| flag.is_hide_set()).filter_map(clap::Arg::get_long);
+            let has_hidden_flag = hidden.any(|flag| rest.split(' ').any(|word| word.strip_prefix("--") == Some(flag)));
+            assert!(verb.get_name() == name && !verb.is_hide_set() && !has_hidden_flag, "{}: {line}", page.display());
+        }
+    }
+}
