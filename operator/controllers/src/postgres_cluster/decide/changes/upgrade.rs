@@ -26,7 +26,7 @@ use super::{
 use crate::postgres_cluster::{decide::Stall, observe::ObservedPod, validate::PendingUpgrade};
 
 /// Adds the step; true if nothing else is to be decided in this round.
-pub fn plan_upgrade(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> bool {
+pub fn plan_upgrade(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) -> bool {
     let Some(observation) = memory.observation.as_ref() else { return false };
     let register = input.view.register;
     let pending = input.cluster.upgrade.as_ref().filter(|pending| register.upgraded_to() != Some(pending.version));
@@ -44,6 +44,10 @@ pub fn plan_upgrade(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> 
     plan.changes.upgrade = describe(input, &step).or(held);
     let question = wanted.map(|pending| Question::Upgrade { version: pending.version, image: pending.image.clone() });
     let status = plan.changes.upgrade.as_ref();
+    // A retry must be checked again, because the user has changed something.
+    if status.is_some_and(|upgrade| upgrade.phase == UpgradePhase::Failed) {
+        memory.changes.upgrade = None;
+    }
     let note = status.map(|upgrade| format!("upgrade to PostgreSQL {}: {}", upgrade.version, upgrade.phase));
     plan_step(input, step, question, note, plan) || restart_for_image(input, plan)
 }
