@@ -102,6 +102,9 @@ pub(crate) enum Verb {
     /// Check whether this Kubernetes would accept a cluster, and let it fail over
     #[command(after_help = "Examples:\n  kubectl pgherd check -f shop.yaml\n  kubectl pgherd check shop --store")]
     Check(Check),
+    /// Translate the manifests of CloudNativePG, without changing anything
+    #[command(after_help = "Example:\n  kubectl pgherd convert -f shop.yaml")]
+    Convert(Convert),
     /// Pack objects, Events and logs into a file, without secrets
     #[command(after_help = "Example:\n  kubectl pgherd report shop")]
     Report {
@@ -225,6 +228,16 @@ pub(crate) struct Change {
     /// Print the object or patch, and change nothing
     #[arg(long)]
     pub dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Convert {
+    /// A manifest, a folder of manifests, or - for standard input; can be repeated
+    #[arg(short, long, value_name = "FILE", required = true)]
+    pub filename: Vec<PathBuf>,
+    /// The new cluster is called NAME-SUFFIX, so that it can run beside the old one
+    #[arg(long, default_value = "pg", value_parser = parse_name)]
+    pub suffix: String,
 }
 
 #[derive(Debug, Args)]

@@ -86,6 +86,7 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
         Some(Verb::Status { cluster, .. }) => show::one(session.await?, &cluster.name, screens::status).await,
         Some(Verb::Explain(cluster)) => show::one(session.await?, &cluster.name, screens::explain).await,
         Some(Verb::Check(call)) => check::run(session.await?, call).await,
+        Some(Verb::Convert(call)) => verbs::convert::run(cli, call),
         Some(Verb::Report { cluster, file }) => report::run(session.await?, &cluster.name, file.as_deref()).await,
         Some(Verb::Psql { cluster, pod, arguments }) => {
             psql::run(session.await?, &cluster.name, pod.as_deref(), arguments).await

@@ -7,6 +7,7 @@ mod backup_restore;
 mod bad_input;
 mod ca_replacement;
 mod changing_store;
+mod conversion;
 mod default_deny;
 mod deletion;
 mod dumps;

@@ -3,7 +3,6 @@
 //! The plugin has no description of pgherd's objects. It asks the installed operator for them.
 
 mod admission;
-mod files;
 mod fixes;
 mod manifest;
 mod nodes;

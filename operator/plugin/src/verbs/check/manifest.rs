@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use super::files::{list_files, parse_objects, read_text};
 use crate::{
     api::PGHERD,
     cli::Check,
     error::{Error, Result},
     json::Fields,
+    verbs::files::{list_files, parse_objects, read_text},
 };
 
 pub(super) const CLUSTER: &str = "PostgresCluster";

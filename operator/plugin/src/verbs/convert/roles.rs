@@ -1,0 +1,149 @@
+//! Translates roles, databases and the SQL that sets them up.
+
+use serde_json::{Value, json};
+
+use super::source::{Field, Kind, Source, Verdict, push, set};
+use crate::json::Fields;
+
+const ATTRIBUTES: &[&str] = &[
+    "login",
+    "superuser",
+    "createdb",
+    "createrole",
+    "replication",
+    "bypassrls",
+    "connectionLimit",
+    "validUntil",
+    "inRoles",
+];
+const PASSWORD: &str = "passwordSecretRef.name";
+
+/// Returns the ConfigMap with the scripts, if the Cluster has SQL in its spec.
+pub(super) fn convert(source: &Source, all: &[Source], spec: &mut Value, name: &str) -> Option<Value> {
+    let old = source.spec();
+    let initdb = old.get("bootstrap.initdb");
+    let first = old.get("bootstrap").entries().pop().map_or_else(|| old.get("bootstrap.initdb"), |(_, way)| way);
+    let database = first.get("database").take_text().unwrap_or("app");
+    let owner = first.get("owner").take_text().unwrap_or(database);
+    let mut roles = vec![json!({"name": owner, "databases": [{"name": database}]})];
+    first.rename(&mut roles[0], &[("secret.name", PASSWORD)]);
+    let secret = if owner == "app" {
+        format!("the Secret {name}-app")
+    } else {
+        format!("the Secret {name}-{}-app", owner.to_lowercase().replace('_', "-"))
+    };
+    source.root().note(Verdict::Differs, format!("Clients find their login in {secret}, which has no key fqdn-uri."));
+
+    for role in list_present(old.get("managed.roles").items()) {
+        let Some(name) = role.get("name").take_text() else { continue };
+        let new = find_or_add(&mut roles, name);
+        set(new, "login", false);
+        role.copy(new, ATTRIBUTES);
+        role.rename(new, &[("passwordSecret.name", PASSWORD)]);
+    }
+    if old.get("enableSuperuserAccess").take_if(true) {
+        old.rename(find_or_add(&mut roles, "postgres"), &[("superuserSecret.name", PASSWORD)]);
+    }
+    for database in list_present(source.list_related(all, Kind::Database).into_iter().map(Source::spec).collect()) {
+        convert_database(&database, &mut roles);
+    }
+    set(spec, "roles", roles);
+
+    // CloudNativePG's default locale is C.
+    let mut settings = json!({"locale": "C"});
+    initdb.copy(&mut settings, &["walSegmentSize"]);
+    convert_locale(&initdb, &mut settings);
+    set(spec, "bootstrap.initdb", settings);
+
+    let map_name = format!("{name}-initial-sql");
+    let data = convert_scripts(&initdb, spec, database, &map_name);
+    let mut map = source.build_object("ConfigMap", &map_name, Value::Null);
+    set(&mut map, "apiVersion", "v1");
+    set(&mut map, "data", data);
+    map.get("data").is_some().then_some(map)
+}
+
+fn list_present(fields: Vec<Field<'_>>) -> Vec<Field<'_>> {
+    let (absent, present): (Vec<_>, _) = fields.into_iter().partition(|field| field.value["ensure"] == "absent");
+    for field in absent {
+        field.refuse("pgherd drops nothing. If it still exists, drop it with SQL.");
+    }
+    present
+}
+
+fn find_or_add<'a>(list: &'a mut Vec<Value>, name: &str) -> &'a mut Value {
+    let index = list.iter().position(|item| item["name"] == name).unwrap_or_else(|| {
+        list.push(json!({"name": name}));
+        list.len() - 1
+    });
+    &mut list[index]
+}
+
+fn convert_database(old: &Field<'_>, roles: &mut Vec<Value>) {
+    let (Some(name), Some(owner)) = (old.get("name").take_text(), old.get("owner").take_text()) else {
+        return old.refuse("Give it a name and an owner.");
+    };
+    // Declaring the superuser would let it log in over the network.
+    if owner == "postgres" {
+        return old.refuse("The superuser owns this database. Give it another owner, or create it with SQL.");
+    }
+    let role = find_or_add(roles, owner);
+    let mut databases = role.items("databases").to_vec();
+    let new = find_or_add(&mut databases, name);
+    old.copy(new, &["connectionLimit"]);
+    convert_locale(old, new);
+    for extension in list_present(old.get("extensions").items()) {
+        let mut entry = json!({});
+        extension.copy(&mut entry, &["name", "schema", "version"]);
+        push(new, "extensions", entry);
+    }
+    for schema in list_present(old.get("schemas").items()) {
+        schema.get("owner").take_if(owner);
+        push(new, "schemas", schema.get("name").take());
+    }
+    set(role, "databases", databases);
+}
+
+/// pgherd has one locale for a database. The one that sorts the text wins, and any other is reported.
+fn convert_locale(old: &Field<'_>, new: &mut Value) {
+    old.copy(new, &["encoding", "localeProvider"]);
+    let fields = match old.value.text("localeProvider") {
+        "" | "libc" => ["localeCollate", "locale", "icuLocale", "builtinLocale"],
+        _ => ["icuLocale", "builtinLocale", "locale", "localeCollate"],
+    };
+    if let Some(locale) = fields.iter().find_map(|field| old.value.given(field)) {
+        set(new, "locale", locale);
+        for field in fields.into_iter().chain(["localeCType"]) {
+            old.get(field).take_if(locale);
+        }
+    }
+}
+
+/// Returns the data of the ConfigMap. CloudNativePG runs all of this SQL as the superuser.
+fn convert_scripts(initdb: &Field<'_>, spec: &mut Value, application: &str, map_name: &str) -> Value {
+    let mut data = Value::Null;
+    for (field, database) in [("postInitSQL", "postgres"), ("postInitApplicationSQL", application)] {
+        let mut add = |kind: &str, reference: Value| {
+            let name = format!("initial-{}", spec.items("scripts").len() + 1);
+            push(spec, "scripts", json!({"name": name, "database": database, "role": "postgres", kind: reference}));
+        };
+        let statements: Vec<&str> = initdb.get(field).items().iter().filter_map(Field::take_text).collect();
+        if !statements.is_empty() {
+            // The semicolon has its own line, because a statement may end with a comment.
+            set(&mut data, field, statements.join("\n;\n"));
+            add("configMapKeyRef", json!({"name": map_name, "key": field}));
+        }
+        for (list, kind) in [("secretRefs", "secretKeyRef"), ("configMapRefs", "configMapKeyRef")] {
+            for reference in initdb.get(&format!("{field}Refs.{list}")).items() {
+                add(kind, reference.take());
+            }
+        }
+    }
+    if spec.get("scripts").is_some() {
+        initdb.note(
+            Verdict::Differs,
+            "Its SQL is in spec.scripts. Remove these scripts if you bring over data in which they have run.",
+        );
+    }
+    data
+}
