@@ -3,7 +3,7 @@
 use pgherd_e2e::{
     Result,
     cluster::Cluster,
-    kubectl::{apply, run},
+    kubectl::{apply, kubectl, run},
     postgres::psql,
     store,
 };
@@ -31,6 +31,11 @@ const CASES: [(&str, &str, u32, &str, &str); 3] = [
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn converted_manifests_serve_and_make_a_backup() -> Result<()> {
     in_namespace("e2e-convert", async |client, namespace| {
+        kubectl(
+            namespace,
+            &["create", "secret", "generic", "ledger-admin", "--from-literal=password=of-the-superuser"],
+        )
+        .await?;
         for (file, ..) in CASES {
             let old = std::fs::read_to_string(format!("{SAMPLES}/{file}.yaml"))?
                 .replace("postgres:17", "localhost/pgherd-postgres:17");

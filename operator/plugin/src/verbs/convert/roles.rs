@@ -42,7 +42,7 @@ pub(super) fn convert(source: &Source, all: &[Source], spec: &mut Value, name: &
         role.rename(new, &[("passwordSecret.name", PASSWORD)]);
     }
     if old.get("enableSuperuserAccess").take_if(true) {
-        old.rename(find_or_add(&mut roles, "postgres"), &[("superuserSecret.name", PASSWORD)]);
+        convert_superuser(source, &mut roles);
     }
     for database in list_present(source.list_related(all, Kind::Database).into_iter().map(Source::spec).collect()) {
         convert_database(&database, &mut roles);
@@ -61,6 +61,18 @@ pub(super) fn convert(source: &Source, all: &[Source], spec: &mut Value, name: &
     set(&mut map, "apiVersion", "v1");
     set(&mut map, "data", data);
     map.get("data").is_some().then_some(map)
+}
+
+/// pgherd generates no password for the superuser, and CloudNativePG deletes its own Secret together with the Cluster.
+fn convert_superuser(source: &Source, roles: &mut Vec<Value>) {
+    let old = source.spec();
+    match old.get("superuserSecret.name").take_text() {
+        Some(secret) => set(find_or_add(roles, "postgres"), PASSWORD, secret),
+        None => old.get("enableSuperuserAccess").note(
+            Verdict::NeedsYou,
+            "Put a password into a Secret, and add the role postgres with that passwordSecretRef.",
+        ),
+    }
 }
 
 fn list_present(fields: Vec<Field<'_>>) -> Vec<Field<'_>> {

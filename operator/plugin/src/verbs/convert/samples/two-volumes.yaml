@@ -4,6 +4,7 @@ metadata: {name: ledger}
 spec:
   imageName: postgres:17
   enableSuperuserAccess: true
+  superuserSecret: {name: ledger-admin}
   enablePDB: false
   failoverDelay: 30
   primaryUpdateStrategy: supervised
