@@ -11,7 +11,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use pgherd_backup::replication::{ConnectOptions, ReplicationClient, tls::PostgresTls};
+use pgherd_backup::replication::{
+    ConnectOptions, ReplicationClient,
+    tls::{PostgresTls, ServerCheck},
+};
 use pgherd_e2e::{
     Result,
     ledger::ConsumerReport,
@@ -69,10 +72,11 @@ pub(crate) fn build_options(host: &str, credentials: &Path, ca: &Path) -> Result
         server_name: host.to_owned(),
         user: ROLE.to_owned(),
         database: Some(std::fs::read_to_string(credentials.join("dbname"))?),
-        tls: Some(PostgresTls { ca_file: ca.to_owned(), cert_file: None, key_file: None }),
+        tls: Some(PostgresTls { ca_file: ca.to_owned(), cert_file: None, key_file: None, check: ServerCheck::Name }),
         password_file: Some(credentials.join("password")),
         application_name: "pgherd-e2e-consumer".to_owned(),
         connect_timeout: SILENCE,
+        silence_timeout: None,
     })
 }
 

@@ -3,7 +3,10 @@
 use std::{path::Path, time::Duration};
 
 use pgherd_backup::{
-    replication::{ConnectOptions, tls::PostgresTls},
+    replication::{
+        ConnectOptions,
+        tls::{PostgresTls, ServerCheck},
+    },
     restore::{RestoreProgress, clone::clone_from_instance},
 };
 use pgherd_e2e::Result;
@@ -20,10 +23,16 @@ pub(crate) async fn copy_instance(target: &Path) -> Result<()> {
         server_name: Host::Instance.name().to_owned(),
         user: "postgres".to_owned(),
         database: None,
-        tls: Some(PostgresTls { ca_file: "/work/tls/ca.crt".into(), cert_file: None, key_file: None }),
+        tls: Some(PostgresTls {
+            ca_file: "/work/tls/ca.crt".into(),
+            cert_file: None,
+            key_file: None,
+            check: ServerCheck::Name,
+        }),
         password_file: None,
         application_name: "bench".to_owned(),
         connect_timeout: Duration::from_secs(10),
+        silence_timeout: None,
     };
     let (progress, _) = watch::channel(RestoreProgress::default());
     clone_from_instance(connect, target, progress, CancellationToken::new()).await?;

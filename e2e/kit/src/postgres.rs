@@ -201,6 +201,7 @@ impl Postgres {
             password_file: None,
             application_name: "pgherd-test".to_owned(),
             connect_timeout: Duration::from_secs(10),
+            silence_timeout: None,
         }
     }
 }

@@ -2,7 +2,10 @@
 
 use std::{fs, path::Path};
 
-use pgherd_backup::replication::{ConnectOptions, ReplicationClient, ReplicationError, tls::PostgresTls};
+use pgherd_backup::replication::{
+    ConnectOptions, ReplicationClient, ReplicationError,
+    tls::{PostgresTls, ServerCheck},
+};
 use pgherd_core::postgres::timeline::TimelineId;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 
@@ -57,6 +60,7 @@ async fn certificates_and_passwords_are_checked_on_both_sides() {
         ca_file: path("ca.crt"),
         cert_file: Some(path("client.crt")),
         key_file: Some(path("client.key")),
+        check: ServerCheck::Name,
     };
     let good = ConnectOptions {
         host: "127.0.0.1".to_owned(),
@@ -133,6 +137,7 @@ async fn a_host_that_does_not_answer_is_named_in_time() {
         password_file: None,
         application_name: String::new(),
         connect_timeout: std::time::Duration::from_millis(300),
+        silence_timeout: None,
     };
     let error = ReplicationClient::connect(&options(closed.port())).await.unwrap_err();
     assert!(matches!(error, ReplicationError::Connect { .. }), "{error:?}");

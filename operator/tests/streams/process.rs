@@ -197,6 +197,7 @@ pub(crate) fn connect(host: String, port: u16) -> ConnectOptions {
         password_file: None,
         application_name: "pgherd-test".to_owned(),
         connect_timeout: std::time::Duration::from_secs(10),
+        silence_timeout: None,
     }
 }
 

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use pgherd_backup::replication::tls::PostgresTls;
+use pgherd_backup::replication::tls::{PostgresTls, ServerCheck};
 use pgherd_core::agent_api::paths::{CLIENT_CA, SERVER_CA, WITHDRAWN_CA};
 use pgherd_protocol::trust::fingerprint;
 use rustls::{ClientConfig, RootCertStore, ServerConfig, crypto::ring, server::WebPkiClientVerifier};
@@ -165,6 +165,7 @@ pub fn client_files(folder: &Path) -> PostgresTls {
         ca_file: folder.join(SERVER_CA),
         cert_file: Some(folder.join("replication.crt")),
         key_file: Some(folder.join("replication.key")),
+        check: ServerCheck::Name,
     }
 }
 

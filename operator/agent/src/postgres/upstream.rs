@@ -40,6 +40,7 @@ impl Upstream {
             password_file: None,
             application_name: application_name.to_owned(),
             connect_timeout: TIMEOUT,
+            silence_timeout: None,
         }
     }
 }

@@ -5,7 +5,10 @@ use std::{sync::Arc, time::Duration};
 use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, steps::rebuild::rebuild};
 use pgherd_backup::{
     create::{BackupOptions, BackupProgress, run_backup},
-    replication::{ConnectOptions, tls::PostgresTls},
+    replication::{
+        ConnectOptions,
+        tls::{PostgresTls, ServerCheck},
+    },
 };
 use pgherd_core::agent_api::{Bootstrap, InstanceConfig, Phase, REPLICATION_ROLE, RecoveryTarget, ReplicaSourcePolicy};
 use pgherd_test_kit::{server::Server, wait_while};
@@ -35,10 +38,12 @@ pub(crate) fn backup_options(source: &Instance) -> BackupOptions {
             ca_file: tls.join("ca.crt"),
             cert_file: Some(tls.join("replication.crt")),
             key_file: Some(tls.join("replication.key")),
+            check: ServerCheck::Name,
         }),
         password_file: None,
         application_name: "pgherd-test".to_owned(),
         connect_timeout: Duration::from_secs(10),
+        silence_timeout: None,
     };
     BackupOptions::new(connect, own_location(&source.agent).unwrap())
 }

@@ -1,4 +1,4 @@
-//! Connecting: TCP or a unix socket, TLS verified by host name, authentication by certificate or SCRAM-SHA-256.
+//! Connecting: TCP or a unix socket, verified TLS, authentication by certificate or SCRAM-SHA-256.
 //!
 //! A cleartext or MD5 password is never sent.
 
@@ -8,7 +8,7 @@ use fallible_iterator::FallibleIterator;
 use nix::sys::socket::{setsockopt, sockopt};
 use pgherd_core::postgres::session_settings::Login;
 use postgres_protocol::{
-    authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256},
+    authentication::sasl::{ChannelBinding, SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256},
     message::{
         backend::{AuthenticationSaslBody, Message},
         frontend,
@@ -24,7 +24,8 @@ use super::{
     ConnectOptions,
     error::ReplicationError,
     settings::observe_superuser,
-    tls::TlsError,
+    tls::{ServerCheck, TlsError},
+    unnamed_server::hash_end_point,
     wire::{ByteStream, Wire, parse_server_error},
 };
 use crate::os;
@@ -37,6 +38,9 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_PROBES: u32 = 4;
 /// Data that was sent and not acknowledged for this long ends the connection.
 const USER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// These end a session whose client is silent while the session is idle, while it streams WAL, and while it sends a backup.
+pub const SILENCE_SETTINGS: [&str; 3] = ["idle_session_timeout", "wal_sender_timeout", "tcp_user_timeout"];
 
 /// A connected and authenticated session.
 pub(super) type Session = Wire<Box<dyn ByteStream>>;
@@ -54,20 +58,23 @@ pub(super) enum SessionKind {
 pub(super) async fn connect(options: &ConnectOptions, kind: SessionKind) -> Result<Session, ReplicationError> {
     let timeout = options.connect_timeout;
     tokio::time::timeout(timeout, async {
-        let stream = open_stream(options).await?;
+        let (stream, binding) = open_stream(options).await?;
         let mut wire = Wire::new(stream);
-        start_session(&mut wire, options, kind).await?;
+        start_session(&mut wire, options, kind, binding).await?;
         Ok(wire)
     })
     .await
     .map_err(|_| ReplicationError::Timeout { what: "session", after: timeout })?
 }
 
-async fn open_stream(options: &ConnectOptions) -> Result<Box<dyn ByteStream>, ReplicationError> {
+/// A connection, and the data to which its login must be bound.
+type Opened = (Box<dyn ByteStream>, Option<Vec<u8>>);
+
+async fn open_stream(options: &ConnectOptions) -> Result<Opened, ReplicationError> {
     if options.host.starts_with('/') {
         let address = format!("{}/.s.PGSQL.{}", options.host.trim_end_matches('/'), options.port);
         let stream = UnixStream::connect(&address).await;
-        return Ok(Box::new(stream.map_err(|source| ReplicationError::Connect { address, source })?));
+        return Ok((Box::new(stream.map_err(|source| ReplicationError::Connect { address, source })?), None));
     }
     let address = format!("{}:{}", options.host, options.port);
     let failed = |source| ReplicationError::Connect { address: address.clone(), source };
@@ -76,8 +83,8 @@ async fn open_stream(options: &ConnectOptions) -> Result<Box<dyn ByteStream>, Re
     let stream = TcpStream::connect((options.host.as_str(), options.port)).await.map_err(failed)?;
     prepare_socket(&stream).map_err(failed)?;
     match config {
-        None => Ok(Box::new(stream)),
-        Some(config) => start_tls(stream, config, &options.server_name, address).await,
+        None => Ok((Box::new(stream), None)),
+        Some(config) => start_tls(stream, config, options, address).await,
     }
 }
 
@@ -94,9 +101,10 @@ fn prepare_socket(stream: &TcpStream) -> io::Result<()> {
 async fn start_tls(
     mut stream: TcpStream,
     config: Arc<ClientConfig>,
-    server_name: &str,
+    options: &ConnectOptions,
     address: String,
-) -> Result<Box<dyn ByteStream>, ReplicationError> {
+) -> Result<Opened, ReplicationError> {
+    let server_name = options.server_name.as_str();
     let name =
         ServerName::try_from(server_name.to_owned()).map_err(|_| TlsError::ServerName(server_name.to_owned()))?;
     let mut request = bytes::BytesMut::new();
@@ -109,25 +117,31 @@ async fn start_tls(
     let connector = tokio_rustls::TlsConnector::from(config);
     let stream =
         connector.connect(name, stream).await.map_err(|source| ReplicationError::Handshake { address, source })?;
-    Ok(Box::new(stream))
+    let is_bound = options.tls.as_ref().is_some_and(|tls| tls.check == ServerCheck::Binding);
+    let hash = || hash_end_point(stream.get_ref().1.peer_certificates()?.first()?);
+    let binding = is_bound.then(|| hash().ok_or(ReplicationError::Unbound)).transpose()?;
+    Ok((Box::new(stream), binding))
 }
 
 async fn start_session(
     wire: &mut Session,
     options: &ConnectOptions,
     kind: SessionKind,
+    mut binding: Option<Vec<u8>>,
 ) -> Result<(), ReplicationError> {
+    let silence_ms = options.silence_timeout.map(|timeout| timeout.as_millis().to_string());
     let mut parameters = vec![
         ("user", options.user.as_str()),
         ("application_name", options.application_name.as_str()),
         ("client_encoding", "UTF8"),
     ];
-    match kind {
-        SessionKind::Superuser => {
+    match (kind, silence_ms.as_deref()) {
+        (SessionKind::Replication, Some(timeout)) => parameters.extend(SILENCE_SETTINGS.map(|name| (name, timeout))),
+        (SessionKind::Superuser, _) => {
             parameters.extend(observe_superuser(Path::new(&options.host), options.port).settings())
         }
         // A backup stops reading WAL while the store is slow, and the server must not take that for a lost standby.
-        SessionKind::Replication => {
+        (SessionKind::Replication, None) => {
             parameters.extend(Login::Ordinary.settings().into_iter().chain([("wal_sender_timeout", "0")]))
         }
     }
@@ -145,10 +159,11 @@ async fn start_session(
             | Message::ParameterStatus(_)
             | Message::BackendKeyData(_)
             | Message::NoticeResponse(_) => {}
-            Message::AuthenticationSasl(body) => authenticate_scram(wire, &body, options).await?,
+            Message::AuthenticationSasl(body) => authenticate_scram(wire, &body, options, binding.take()).await?,
             Message::AuthenticationCleartextPassword => return Err(refused("cleartext password")),
             Message::AuthenticationMd5Password(_) => return Err(refused("MD5 password")),
             Message::ErrorResponse(body) => return Err(parse_server_error(body.fields())?.into()),
+            Message::ReadyForQuery(_) if binding.is_some() => return Err(ReplicationError::Unbound),
             Message::ReadyForQuery(_) => return Ok(()),
             _ => return Err(refused("an unsupported kind of")),
         }
@@ -163,17 +178,25 @@ async fn authenticate_scram(
     wire: &mut Session,
     body: &AuthenticationSaslBody,
     options: &ConnectOptions,
+    binding: Option<Vec<u8>>,
 ) -> Result<(), ReplicationError> {
+    let (wanted, binding) = match binding {
+        Some(hash) => (SCRAM_SHA_256_PLUS, ChannelBinding::tls_server_end_point(hash)),
+        None => (SCRAM_SHA_256, ChannelBinding::unsupported()),
+    };
     let malformed = |error: io::Error| ReplicationError::Protocol(error.to_string());
     let mut mechanisms = body.mechanisms();
     let mut offered = false;
     while let Some(mechanism) = mechanisms.next().map_err(malformed)? {
-        offered |= mechanism == SCRAM_SHA_256;
+        offered |= mechanism == wanted;
+    }
+    if !offered && wanted == SCRAM_SHA_256_PLUS {
+        return Err(ReplicationError::Unbound);
     }
     let path = options.password_file.clone().filter(|_| offered).ok_or_else(|| refused("password"))?;
     let text = fs::read(&path).map_err(|source| ReplicationError::PasswordFile { path, source })?;
-    let mut scram = ScramSha256::new(text.trim_ascii_end(), ChannelBinding::unsupported());
-    wire.send(|buffer| frontend::sasl_initial_response(SCRAM_SHA_256, scram.message(), buffer)).await?;
+    let mut scram = ScramSha256::new(text.trim_ascii_end(), binding);
+    wire.send(|buffer| frontend::sasl_initial_response(wanted, scram.message(), buffer)).await?;
     let challenge = read_sasl(wire).await?;
     scram.update(&challenge).map_err(ReplicationError::Scram)?;
     wire.send(|buffer| frontend::sasl_response(scram.message(), buffer)).await?;

@@ -60,6 +60,9 @@ pub enum ReplicationError {
     /// The server asked for a way of authentication that is not offered here, like a cleartext password.
     #[error("the server asks for {0} authentication, which is refused")]
     AuthenticationRefused(&'static str),
+    /// Nothing proves who the server is.
+    #[error("the server does not use SCRAM with channel binding")]
+    Unbound,
     /// The password file could not be read.
     #[error("reading the password file {}", path.display())]
     PasswordFile {
@@ -82,6 +85,9 @@ pub enum ReplicationError {
     /// The server's answer was not understood.
     #[error("protocol violation: {0}")]
     Protocol(String),
+    /// The WAL is taken more slowly than the server writes it.
+    #[error("the copy is more than {} MiB of WAL behind the server, which must not keep more for it", .0 >> 20)]
+    TooFarBehind(u64),
     /// The server reported an error.
     #[error(transparent)]
     Server(#[from] Box<ServerError>),

@@ -8,10 +8,11 @@ mod query;
 pub mod settings;
 mod sql;
 pub mod tls;
+mod unnamed_server;
 pub(crate) mod wal_stream;
 pub mod wire;
 
-use std::{path::PathBuf, str::FromStr, time::Duration};
+use std::{collections::BTreeMap, path::PathBuf, str::FromStr, time::Duration};
 
 use pgherd_core::postgres::{
     lsn::Lsn,
@@ -20,6 +21,7 @@ use pgherd_core::postgres::{
 
 use postgres_protocol::message::{backend::Message, frontend};
 
+pub use connect::SILENCE_SETTINGS;
 use connect::{Session, SessionKind};
 pub use error::{ReplicationError, ServerError};
 use query::{ANSWER_TIMEOUT, query, query_within, render_identifier};
@@ -28,6 +30,7 @@ pub use query::Row;
 pub(crate) use query::render_literal;
 pub use sql::SqlClient;
 use tls::PostgresTls;
+pub use wal_stream::{WalSlot, has_wal};
 use wire::parse_server_error;
 
 use crate::wal::find_origin;
@@ -53,6 +56,9 @@ pub struct ConnectOptions {
     pub application_name: String,
     /// Bound of the whole connect: TCP, TLS and authentication.
     pub connect_timeout: Duration,
+    /// The server ends the session when this client has been silent for so long, and keeps all its other settings. This is for a server
+    /// that pgherd does not run.
+    pub silence_timeout: Option<Duration>,
 }
 
 /// Answer of `IDENTIFY_SYSTEM`.
@@ -134,6 +140,15 @@ impl ReplicationClient {
     pub async fn show(&mut self, name: &str) -> Result<String, ReplicationError> {
         let row = self.query_row(&format!("SHOW {}", render_identifier(name))).await?;
         Ok(column(&row, 0)?.to_owned())
+    }
+
+    /// All settings that this login may read, with their names in small letters.
+    pub async fn show_all(&mut self) -> Result<BTreeMap<String, String>, ReplicationError> {
+        let rows = query(&mut self.wire, "SHOW ALL").await?;
+        Ok(rows
+            .iter()
+            .filter_map(|row| Some((column(row, 0).ok()?.to_lowercase(), column(row, 1).ok()?.to_owned())))
+            .collect())
     }
 
     /// Makes a physical slot, reserving WAL at once if asked; one that exists already is read instead.

@@ -15,7 +15,7 @@ const WHAT: &str = "an answer";
 /// No command of this module takes long: making a slot is the slowest.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 /// No answer of this module has more rows.
-const MAX_ROWS: usize = 1000;
+const MAX_ROWS: usize = 5000;
 
 /// A row: text or NULL.
 pub type Row = Vec<Option<String>>;

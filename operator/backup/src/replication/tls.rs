@@ -1,4 +1,4 @@
-//! TLS for connections to PostgreSQL: verify-full against a private CA, optionally with a client certificate.
+//! TLS for connections to PostgreSQL: the server is verified against a private CA, optionally with a client certificate.
 //!
 //! ring is the only cryptography provider, given explicitly: no process-wide default is read or installed.
 
@@ -10,6 +10,8 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem, pem::PemObject},
 };
 
+use super::unnamed_server::UnnamedServer;
+
 /// Files for a verified connection to PostgreSQL. They are read at every connect, so a renewed certificate needs no restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PostgresTls {
@@ -19,6 +21,18 @@ pub struct PostgresTls {
     pub cert_file: Option<PathBuf>,
     /// PEM private key of the client certificate (PKCS#8, PKCS#1 or SEC1).
     pub key_file: Option<PathBuf>,
+    pub check: ServerCheck,
+}
+
+/// How a server proves who it is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServerCheck {
+    /// A trusted CA has issued its certificate for its name, as with `sslmode=verify-full`.
+    Name,
+    /// A trusted CA has issued its certificate for any name, as with `sslmode=verify-ca`.
+    Authority,
+    /// It knows the password's verifier, as with `channel_binding=require`. The CA file is not read, and only the login proves this.
+    Binding,
 }
 
 /// Why no TLS configuration could be made.
@@ -53,22 +67,30 @@ pub enum TlsError {
 }
 
 impl PostgresTls {
-    /// Reads the files and builds a configuration that verifies the chain and the host name.
+    /// Reads the files and builds a configuration that checks the server.
     ///
     /// # Errors
     /// [`TlsError`] names the file or the certificate that cannot be used.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
+        let trusted = if self.check == ServerCheck::Binding { Vec::new() } else { read_certificates(&self.ca_file)? };
         let mut roots = RootCertStore::empty();
-        for certificate in read_certificates(&self.ca_file)? {
-            roots.add(certificate)?;
+        for certificate in &trusted {
+            roots.add(certificate.clone())?;
         }
-        if roots.is_empty() {
+        if roots.is_empty() && self.check != ServerCheck::Binding {
             return Err(TlsError::NoCertificateAuthority(self.ca_file.clone()));
         }
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let builder = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()?
-            .with_root_certificates(roots);
+        let algorithms = provider.signature_verification_algorithms;
+        let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+        let builder = match self.check {
+            ServerCheck::Name => builder.with_root_certificates(roots),
+            check => {
+                let verifier =
+                    UnnamedServer { roots: (check == ServerCheck::Authority).then_some(roots), trusted, algorithms };
+                builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
+            }
+        };
         let config = match (&self.cert_file, &self.key_file) {
             (Some(certificate), Some(key)) => {
                 let chain = read_certificates(certificate)?;
@@ -104,7 +126,7 @@ mod tests {
     fn a_missing_or_empty_ca_file_is_named() {
         let dir = tempfile::tempdir().unwrap();
         let ca_file = dir.path().join("ca.crt");
-        let tls = PostgresTls { ca_file: ca_file.clone(), cert_file: None, key_file: None };
+        let tls = PostgresTls { ca_file: ca_file.clone(), cert_file: None, key_file: None, check: ServerCheck::Name };
         assert!(matches!(tls.client_config(), Err(TlsError::Read { path, .. }) if path == ca_file));
         std::fs::write(&ca_file, "no pem here").unwrap();
         assert!(matches!(tls.client_config(), Err(TlsError::NoCertificateAuthority(_))));

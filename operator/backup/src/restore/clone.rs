@@ -124,11 +124,28 @@ pub async fn clone_for_slot(
     progress: watch::Sender<RestoreProgress>,
     cancel: CancellationToken,
 ) -> Result<CloneOutcome, CloneError> {
+    let reserve = async { WalSlot::reserve(ReplicationClient::connect(&connect).await?, "pgherd_clone").await };
+    let slot = cancel.run_until_cancelled(reserve).await.ok_or(CloneError::Cancelled)??;
+    clone_with_slot(connect, slot, replica_slot, target, progress, cancel).await
+}
+
+/// The same with a temporary slot that the caller has reserved.
+///
+/// # Errors
+/// The same.
+pub async fn clone_with_slot(
+    connect: ConnectOptions,
+    slot: WalSlot,
+    replica_slot: Option<&str>,
+    target: &Path,
+    progress: watch::Sender<RestoreProgress>,
+    cancel: CancellationToken,
+) -> Result<CloneOutcome, CloneError> {
     let writers = Writers::default();
     let outcome = tokio::select! {
         biased;
         () = cancel.cancelled() => Err(CloneError::Cancelled),
-        outcome = copy(&connect, replica_slot, target, &progress, &writers) => outcome,
+        outcome = copy(&connect, slot, replica_slot, target, &progress, &writers) => outcome,
     };
     writers.end().await;
     outcome
@@ -136,15 +153,15 @@ pub async fn clone_for_slot(
 
 async fn copy(
     connect: &ConnectOptions,
+    mut slot: WalSlot,
     replica_slot: Option<&str>,
     target: &Path,
     progress: &watch::Sender<RestoreProgress>,
     writers: &Writers,
 ) -> Result<CloneOutcome, CloneError> {
     let began = Instant::now();
-    let mut client = ReplicationClient::connect(connect).await?;
+    let client = slot.client();
     let (system_id, segment_bytes) = (client.identify_system().await?.system_id, client.wal_segment_bytes().await?);
-    let mut slot = WalSlot::reserve(client, "pgherd_clone").await?;
     let client = ReplicationClient::connect(connect).await?;
     // Refused before the source is asked for a checkpoint.
     let (root, writer) = (target.to_owned(), writers.enter());

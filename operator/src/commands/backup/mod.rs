@@ -20,7 +20,10 @@ use jiff::Timestamp;
 use pgherd_backup::{
     create::{BackupError, BackupKind, BackupOptions, BackupOwner, BackupProgress, IncrementalOptions, run_backup},
     memory::observe_allowance,
-    replication::{ConnectOptions, tls::PostgresTls},
+    replication::{
+        ConnectOptions,
+        tls::{PostgresTls, ServerCheck},
+    },
     restore::{list_tablespaces, render_tablespace},
     store::ObjectStore,
 };
@@ -217,6 +220,7 @@ fn build_tls(source: &SourceConfig) -> PostgresTls {
         ca_file: folder.join(SERVER_CA),
         cert_file: Some(folder.join("replication.crt")),
         key_file: Some(folder.join("replication.key")),
+        check: ServerCheck::Name,
     }
 }
 
@@ -231,6 +235,7 @@ fn build_connect_options(source: &SourceConfig) -> ConnectOptions {
         password_file: None,
         application_name: "pgherd-backup".to_owned(),
         connect_timeout: CONNECT_TIMEOUT,
+        silence_timeout: None,
     }
 }
 

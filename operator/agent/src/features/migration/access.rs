@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use pgherd_backup::replication::tls::{PostgresTls, TlsError};
+use pgherd_backup::replication::tls::{PostgresTls, ServerCheck, TlsError};
 use pgherd_core::{
     agent_api::ServerAccess,
     postgres::{
@@ -87,7 +87,7 @@ impl Access {
         let mut own = Self { config, tls: None, folder: folder.to_owned(), login: Login::Superuser { major: None } };
         own.write_files(access, ca)?;
         if ca.is_some() {
-            let trusted = PostgresTls { ca_file: own.ca(), cert_file: None, key_file: None };
+            let trusted = PostgresTls { ca_file: own.ca(), cert_file: None, key_file: None, check: ServerCheck::Name };
             own.tls = Some(MakeRustlsConnect::new(Arc::unwrap_or_clone(trusted.client_config()?)));
         }
         Ok(own)

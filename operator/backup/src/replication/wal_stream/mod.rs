@@ -24,7 +24,8 @@ use super::{ConnectOptions, ReplicationError};
 use crate::wal::{segment_name, segment_names};
 use queue::{Piece, QueueReader, QueueWriter};
 use receive::Receiver;
-pub(crate) use slot::WalSlot;
+pub use receive::has_wal;
+pub use slot::WalSlot;
 
 /// The pause after the server has refused a connection for WAL, for example because all its WAL senders are busy.
 const RECONNECT_PAUSE: Duration = Duration::from_secs(2);

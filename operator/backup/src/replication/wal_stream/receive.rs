@@ -8,7 +8,7 @@ use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
 use postgres_protocol::message::{backend::Message, frontend};
 use tokio::time::timeout;
 
-use super::{WalStart, WalStreamError, limit};
+use super::{WalStart, WalStreamError, limit, slot::render_report};
 use crate::replication::{
     ConnectOptions, ReplicationClient, ReplicationError, SILENCE_TIMEOUT, query::converse, wire::parse_server_error,
 };
@@ -80,6 +80,8 @@ impl Receiver {
     async fn fill(&mut self) -> Result<(), ReplicationError> {
         while self.rest.is_empty() {
             match self.client.wire().read(WHAT).await? {
+                // Only a session with a `wal_sender_timeout` is asked for an answer.
+                Message::CopyData(body) if matches!(body.data(), [b'k', .., 1]) => self.answer().await?,
                 Message::CopyData(body) => self.accept(body.into_bytes())?,
                 Message::CopyOutResponse(_) | Message::NoticeResponse(_) | Message::ParameterStatus(_) => {}
                 Message::ErrorResponse(body) => return Err(parse_server_error(body.fields())?.into()),
@@ -89,9 +91,17 @@ impl Receiver {
         Ok(())
     }
 
+    /// The answer confirms no WAL, so it can't acknowledge a commit.
+    async fn answer(&mut self) -> Result<(), ReplicationError> {
+        let report = |buffer: &mut BytesMut| {
+            frontend::CopyData::new(render_report(Lsn::ZERO)).map(|message| message.write(buffer))
+        };
+        self.client.wire().send(report).await
+    }
+
     fn accept(&mut self, mut body: Bytes) -> Result<(), ReplicationError> {
         match body.first() {
-            // A sign of life. The session has no `wal_sender_timeout`, so it needs no answer.
+            // A sign of life that needs no answer.
             Some(b'k') => Ok(()),
             Some(b'w') if body.len() >= HEAD_BYTES => {
                 let wal = body.split_off(HEAD_BYTES);
@@ -121,6 +131,23 @@ impl Receiver {
         };
         // All that was wanted has been read.
         let _ = timeout(GOODBYE_TIMEOUT, goodbye).await;
+    }
+}
+
+/// Whether the server still has the WAL at `from`. That position must lie before the end of its WAL.
+pub async fn has_wal(options: &ConnectOptions, timeline: TimelineId, from: Lsn) -> Result<bool, ReplicationError> {
+    let mut receiver = Receiver {
+        client: ReplicationClient::connect(options).await?,
+        flushed: from,
+        expected: from,
+        rest: Bytes::new(),
+    };
+    receiver.start(timeline, from).await?;
+    let read = receiver.read(1).await;
+    receiver.close().await;
+    match read {
+        Err(error) if error.code() == Some(UNDEFINED_FILE) => Ok(false),
+        read => read.map(|_| true),
     }
 }
 

@@ -80,6 +80,7 @@ fn build_options(order: LocalBackupOrder) -> Result<BackupOptions, pgherd_core::
         password_file: None,
         application_name: "pgherd-backup".to_owned(),
         connect_timeout: CONNECT_TIMEOUT,
+        silence_timeout: None,
     };
     let mut options = BackupOptions::new(connect, request.location);
     options.level = choose_level(request.min_level, request.max_level)?;

@@ -7,7 +7,10 @@ use pgherd_backup::{
     create::{BackupOptions, IncrementalOptions},
     local::{DEFAULT_READERS, LocalOptions, find_socket},
     memory::observe_allowance,
-    replication::{ConnectOptions, tls::PostgresTls},
+    replication::{
+        ConnectOptions,
+        tls::{PostgresTls, ServerCheck},
+    },
 };
 use pgherd_core::backup::{
     chain::{DEFAULT_MAX_CHAIN, ParentChoice},
@@ -136,6 +139,7 @@ impl BackupArgs {
             ca_file,
             cert_file: self.tls_cert.clone(),
             key_file: self.tls_key.clone(),
+            check: ServerCheck::Name,
         });
         if tls.is_none() && self.password_file.is_some() && !host.starts_with('/') {
             return Err("--password-file needs --tls-ca, or a unix socket as --host".into());
@@ -153,6 +157,7 @@ impl BackupArgs {
             password_file: self.password_file.clone(),
             application_name: "pgherd-backup".to_owned(),
             connect_timeout: Duration::from_secs(15),
+            silence_timeout: None,
         })
     }
 }
