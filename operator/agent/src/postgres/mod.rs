@@ -35,6 +35,7 @@ pub(crate) mod priority;
 pub mod probe;
 pub mod process;
 pub mod processor;
+pub mod remote;
 pub(crate) mod requirement;
 pub mod reserved;
 mod reset;

@@ -31,7 +31,7 @@ use pgherd_core::{
 
 pub(crate) use self::end::clear_restored;
 use self::{
-    access::{Access, AccessError},
+    access::Access,
     differences::find_differences,
     properties::{Declared, Properties},
     side::Side,
@@ -41,6 +41,7 @@ use crate::{
     base::{causes::describe_chain, layout::Layout},
     postgres::{
         binaries::ProgramError,
+        remote::AccessError,
         sql::{Session, SqlError},
     },
     state::agent::{Agent, MigrationWork},

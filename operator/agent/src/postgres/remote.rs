@@ -1,0 +1,96 @@
+//! A server outside this cluster, as a Secret with `uri` and `ca.crt` describes it. Its password and its CA are kept in files, which
+//! PostgreSQL's programs can read.
+
+use std::{
+    fs::{self, DirBuilder},
+    io,
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+};
+
+use pgherd_backup::replication::tls::{PostgresTls, ServerCheck, TlsError};
+use pgherd_core::{agent_api::ServerAccess, postgres::connection::escape_pgpass};
+use pgherd_protocol::trust::trust_intermediates;
+use tokio_postgres::{Config, config::Host};
+
+use crate::network::tls::write_private;
+
+/// Why a server can't be reached as it was said.
+#[derive(Debug, thiserror::Error)]
+pub enum AccessError {
+    #[error("uri is no connection string: {0}")]
+    Uri(#[source] tokio_postgres::Error),
+    #[error("uri lacks the {0}")]
+    Lacks(&'static str),
+    #[error("ca.crt is missing: it has to hold the CA of the server's certificate, unless uri says sslmode=disable")]
+    NoAuthority,
+    #[error("ca.crt can't be used")]
+    Authority(#[from] TlsError),
+    #[error("failed to write {path}")]
+    File {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+}
+
+pub(crate) struct Remote {
+    /// All that the URI says, except about TLS.
+    pub(crate) config: Config,
+    /// None if the connection is not encrypted.
+    pub(crate) tls: Option<PostgresTls>,
+    pub(crate) passfile: PathBuf,
+}
+
+impl Remote {
+    /// Keeps the secrets in `folder`.
+    pub(crate) fn new(access: &ServerAccess, folder: &Path, check: Option<ServerCheck>) -> Result<Self, AccessError> {
+        let config: Config = split_tls(&access.uri).0.parse().map_err(AccessError::Uri)?;
+        if !config.get_hosts().iter().any(|host| matches!(host, Host::Tcp(_))) {
+            return Err(AccessError::Lacks("host"));
+        }
+        config.get_user().ok_or(AccessError::Lacks("user"))?;
+        let password = String::from_utf8_lossy(config.get_password().ok_or(AccessError::Lacks("password"))?);
+        let ca = match check {
+            Some(ServerCheck::Name | ServerCheck::Authority) => access.ca.as_deref().ok_or(AccessError::NoAuthority)?,
+            Some(ServerCheck::Binding) | None => "",
+        };
+        let passfile = keep_secret(folder, "pgpass", &format!("*:*:*:*:{}\n", escape_pgpass(&password)))?;
+        let ca_file = keep_secret(folder, "ca.crt", &trust_intermediates(ca))?;
+        Ok(Self {
+            tls: check.map(|check| PostgresTls { ca_file, cert_file: None, key_file: None, check }),
+            config,
+            passfile,
+        })
+    }
+
+    /// Each host with its port.
+    pub(crate) fn list_hosts(&self) -> Vec<(String, u16)> {
+        let ports = self.config.get_ports().iter().copied().cycle().chain(std::iter::repeat(5432));
+        let names = self.config.get_hosts().iter().map(|host| match host {
+            Host::Tcp(name) => name.clone(),
+            Host::Unix(path) => path.display().to_string(),
+        });
+        names.zip(ports).collect()
+    }
+}
+
+/// Writes a file that only this user can read, unless it has that text already.
+pub(crate) fn keep_secret(folder: &Path, name: &str, text: &str) -> Result<PathBuf, AccessError> {
+    let path = folder.join(name);
+    if !fs::read_to_string(&path).is_ok_and(|known| known == text) {
+        let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
+        made.and_then(|()| write_private(&path, text.as_bytes()))
+            .map_err(|source| AccessError::File { path: path.clone(), source })?;
+    }
+    Ok(path)
+}
+
+/// The URI without its parameters for TLS, and those parameters.
+pub(crate) fn split_tls(uri: &str) -> (String, Vec<&str>) {
+    let Some((address, parameters)) = uri.trim().rsplit_once('?') else { return (uri.trim().to_owned(), Vec::new()) };
+    let (of_tls, others): (Vec<&str>, Vec<&str>) =
+        parameters.split('&').partition(|parameter| parameter.starts_with("ssl"));
+    let others = if others.is_empty() { String::new() } else { format!("?{}", others.join("&")) };
+    (format!("{address}{others}"), of_tls)
+}
