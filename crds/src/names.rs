@@ -31,6 +31,8 @@ pub mod keys {
     pub const EARLIER_DATABASE: &str = "pgherd.dev/earlier-database";
     /// Annotation on a PostgresCluster that shows `CommitsLost`. Its value is the time that the status names, so it can't apply to a later loss.
     pub const DISMISS_LOST_COMMITS: &str = "pgherd.dev/dismiss-lost-commits";
+    /// Annotation on a standby whose image sorts text differently from its source. Its value is the source's system identifier.
+    pub const ACCEPT_SORT_ORDER: &str = "pgherd.dev/accept-sort-order";
     /// Annotation on a PostgresCluster that shows `RestoreInDoubt`. Its value is the object's UID, so it can't apply to a later object.
     pub const RESTORE_ANYWAY: &str = "pgherd.dev/restore-anyway";
     /// Annotation on a retired PostgresCluster and on its volume claims: a [`crate::handover::HandoverNote`].

@@ -143,10 +143,19 @@ reasons! {
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#when-the-standby-stands-still";
     CopyFailing => NeedsYou, "an instance of the standby needs a new copy and can't make it, for example without room",
         "correct what the message names: `kubectl edit pgc CLUSTER`", "standby.md#when-the-standby-stands-still";
+    SourceUnreachable => Passing, "no host of the source answers as a primary, as during its failover or after you have stopped it",
+        "if the source runs, correct the hosts in the Secret's `uri`: `kubectl edit secret NAME`", "move-by-streaming.md#if-the-cluster-does-not-follow";
+    SourceUnusable => NeedsYou, "the source refuses the standby, or the standby must not follow it",
+        "correct what the message names, on the source or in the Secret: `kubectl edit secret NAME`", "move-by-streaming.md#if-the-cluster-does-not-follow";
+    CopyNeeded => NeedsYou, "an instance can't follow the source with its data, and copies the source again only on request",
+        "read what it lacks before you delete its volumes and its pod: `kubectl logs POD -c postgres`", "move-by-streaming.md#if-the-cluster-does-not-follow";
+    TakeOverBlocked => NeedsYou, "something would break if the standby took over from its source",
+        "correct what the message names, on the source or in the manifest: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#3-check-what-would-break";
+    ReadyToTakeOver => Fine, "the standby follows its source, and has found no obstacle to its promotion", "", "move-by-streaming.md#4-take-over";
     PromotionPending => Passing, "the standby does not have what `promote` demands yet",
         "wait, or change `promote` as the message says: `kubectl edit pgc CLUSTER`", "standby.md#after-a-disaster";
-    PromotionRefused => NeedsYou, "the token in `promote.handover` is stale, used up, or of another database",
-        "set the source's present token, or remove `promote`: `kubectl edit pgc CLUSTER`", "standby.md#when-the-switchover-is-blocked";
+    PromotionRefused => NeedsYou, "the token or the control data in `promote` does not prove that the source has stopped there",
+        "set the source's present token or control data, or remove `promote`: `kubectl edit pgc CLUSTER`", "standby.md#when-the-switchover-is-blocked";
     LeaseLeftOver => NeedsYou, "the Lease of a standby names a primary of an earlier cluster",
         "make sure that the earlier cluster is gone, and delete its Lease: `kubectl delete lease CLUSTER`";
     StandbyData => NeedsYou, "the volumes hold the data of a standby, but the cluster is not one",

@@ -76,8 +76,10 @@ pub const RESOURCES_REQUESTED: &str = "ResourcesRequested";
 pub const MIRROR_CURRENT: &str = "MirrorCurrent";
 /// No SAS token of an object store expires within a week. Only there while it is False.
 pub const CREDENTIALS_CURRENT: &str = "CredentialsCurrent";
-/// Every instance follows the source's archive. Only there on a standby, until its promotion.
+/// Every instance follows the source. Only there on a standby, until its promotion.
 pub const STANDBY: &str = "Standby";
+/// Nothing that pgherd can check would break at the promotion. Only there on a standby of a running server.
+pub const READY_TO_TAKE_OVER: &str = "ReadyToTakeOver";
 /// No standby has taken over from this cluster. Only there while it is False, on a cluster that serves again after its retirement.
 pub const SOLE_WRITER: &str = "SoleWriter";
 /// If this cluster were lost, a new one from the same manifest would get its database. Only there with `spec.backup.restoreOnCreate`.

@@ -69,6 +69,17 @@ pub fn find_external_passwords(spec: &PostgresClusterSpec) -> Vec<String> {
     spec.roles.iter().flatten().filter(|role| is_external(&role.definition)).map(|role| role.name.clone()).collect()
 }
 
+/// The roles whose passwords pgherd generates and keeps. The role `app` is one of them even if the spec does not name it.
+#[must_use]
+pub fn list_generated_passwords(spec: &PostgresClusterSpec) -> Vec<String> {
+    let roles = spec.roles.as_deref().unwrap_or_default();
+    let is_generated =
+        |role: &RoleDefinition| role.login != Some(false) && role.password_secret_ref.is_none() && !is_external(role);
+    let has_implied_app = !has_owner(spec) && roles.iter().all(|role| role.name != APP);
+    let declared = roles.iter().filter(|role| is_generated(&role.definition)).map(|role| role.name.clone());
+    declared.chain(has_implied_app.then(|| APP.to_owned())).collect()
+}
+
 fn is_external(definition: &RoleDefinition) -> bool {
     definition.password_policy == Some(PasswordPolicy::External)
 }

@@ -65,12 +65,14 @@ pub enum LocaleProvider {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!(has(self.timeline) && has(self.from.archive))").message("timeline cannot be combined with from.archive: an archive of pg_basebackup holds one history"))]
-#[x_kube(validation = Rule::new("!(has(self.target) && has(self.target.standby)) || (has(self.from.cluster) && !has(self.from.backupId))")
+#[x_kube(validation = Rule::new("!(has(self.target) && has(self.target.standby)) || has(self.from.connectionSecretRef) || (has(self.from.cluster) && !has(self.from.backupId))")
     .message("a standby follows an archive: give from.objectStore and from.cluster, and none of from.backupRef, from.archive and from.backupId"))]
 #[x_kube(validation = Rule::new("!(has(self.target) && has(self.target.standby)) || !(has(self.timeline) || has(self.keepFor))")
     .message("a standby always follows the source's newest timeline, and does not expire: remove timeline and keepFor"))]
+#[x_kube(validation = Rule::new("!has(self.from.connectionSecretRef) || (has(self.target) && has(self.target.standby))")
+    .message("from.connectionSecretRef needs target.standby: the cluster follows that server until you promote it"))]
 pub struct Recovery {
-    /// The backup to restore.
+    /// The backup to restore, or the server to follow.
     pub from: RecoverySource,
     /// Where to stop. Default: at the end of the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -125,10 +127,11 @@ pub struct RestoreSpec {
     pub timeline: Option<u32>,
 }
 
-/// A backup, by its object or by its place in a store.
+/// A backup, by its object or by its place in a store, or a running server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.backupRef) != has(self.objectStore)").message("give exactly one of backupRef and objectStore"))]
+#[x_kube(validation = Rule::new("has(self.connectionSecretRef) || has(self.backupRef) != has(self.objectStore)").message("give exactly one of backupRef and objectStore"))]
+#[x_kube(validation = Rule::new("!has(self.connectionSecretRef) || !(has(self.backupRef) || has(self.objectStore) || has(self.systemId) || has(self.backupId))").message("connectionSecretRef names a running server: remove all other fields of from"))]
 #[x_kube(validation = Rule::new("has(self.objectStore) == (has(self.cluster) || has(self.archive))").message("objectStore needs cluster, the name that the cluster had when it was backed up, or archive, the key of a tar archive of pg_basebackup"))]
 #[x_kube(validation = Rule::new("!has(self.archive) || !(has(self.cluster) || has(self.systemId) || has(self.backupId) || has(self.encryption))").message("archive cannot be combined with cluster, systemId, backupId or encryption: those are for backups made by pgherd"))]
 #[x_kube(validation = Rule::new("!has(self.encryption) || has(self.objectStore)").message("encryption goes with objectStore: with backupRef the identity of the Backup's cluster is used"))]
@@ -136,6 +139,10 @@ pub struct RecoverySource {
     /// A Backup in this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_ref: Option<LocalReference>,
+    /// A Secret that names a running server, which the cluster copies and follows by streaming. Its key `uri` has a login with the right
+    /// `REPLICATION`, and its key `ca.crt` has the server's CA. It needs `target.standby`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub connection_secret_ref: Option<LocalReference>,
     /// The object store to restore from, if there is no Backup object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object_store: Option<ObjectStore>,

@@ -1,4 +1,4 @@
-//! A standby cluster: a recovery that keeps following the archive of its source until it is promoted.
+//! A standby cluster: a recovery that keeps following its source until it is promoted.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{PostgresClusterSpec, StandbyPhase};
 
-/// The recovery does not end. The instances keep replaying the source's archive, and serve reads.
+/// The recovery does not end. The instances keep replaying the source's WAL, and serve reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Standby {
@@ -18,7 +18,7 @@ pub struct Standby {
 /// What a standby must have before it takes writes; exactly one field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.reached) != has(self.handover)").message("give exactly one of reached, after a disaster, and handover, for a planned move"))]
+#[x_kube(validation = Rule::new("[has(self.reached), has(self.handover), has(self.controlData)].filter(x, x).size() == 1").message("give exactly one of reached, after a disaster, and handover or controlData, for a planned move"))]
 pub struct Promote {
     /// After a disaster: the time that the standby must have reached, usually `status.standby.reachedTime`. Later commits are kept too
     /// if the source's archive has them. The time needs a zone.
@@ -32,6 +32,11 @@ pub struct Promote {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 500))]
     pub handover: Option<String>,
+    /// For a planned move from `from.connectionSecretRef`: the output of `LC_ALL=C pg_controldata` for the stopped source. The standby
+    /// is promoted only after it has proved that nothing is missing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 10_000))]
+    pub control_data: Option<String>,
 }
 
 /// How far a standby is.
@@ -54,6 +59,13 @@ pub struct StandbyStatus {
     /// The system identifier of the database that it follows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_id: Option<String>,
+    /// With `from.connectionSecretRef`: the bytes of WAL that the source has written and that instance has not replayed. It is absent
+    /// while the source is unreachable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag_bytes: Option<i64>,
+    /// With `from.connectionSecretRef`: what will be different from the source after the promotion.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<String>,
     /// The Backup that was made right after the promotion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
@@ -64,6 +76,12 @@ impl PostgresClusterSpec {
     #[must_use]
     pub fn standby(&self) -> Option<&Standby> {
         self.bootstrap.as_ref()?.recovery.as_ref()?.target.as_ref()?.standby.as_ref()
+    }
+
+    /// The name in `bootstrap.recovery.from.connectionSecretRef`.
+    #[must_use]
+    pub fn source_server_secret(&self) -> Option<&str> {
+        Some(&self.bootstrap.as_ref()?.recovery.as_ref()?.from.connection_secret_ref.as_ref()?.name)
     }
 }
 

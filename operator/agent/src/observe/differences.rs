@@ -7,9 +7,9 @@ use pgherd_core::postgres::{
     conf_file::merge_conf,
     fitting::fit_defaults,
     hba::render_hba,
-    inherited::{INHERITED, OWN_HEADER},
+    inherited::{INHERITED, OWN_HEADER, inherit},
     quote::quote_identifier,
-    source::{Known, find_lost_entries, find_lost_settings, select_users_part},
+    source::{Known, find_lost_entries, find_lost_settings, select_changed, select_users_part},
 };
 use serde::{Deserialize, Serialize};
 
@@ -22,7 +22,7 @@ use crate::{
     },
     state::{agent::Agent, error::StepError},
     volume::{
-        inherited::read_text,
+        inherited::{self, read_text},
         stored::{Stored, write_record},
     },
 };
@@ -31,6 +31,8 @@ use crate::{
 const NAMED: usize = 30;
 /// `DROP DATABASE` sets this mark and removes the files before it commits.
 const HALF_DROPPED: &str = "SELECT datname::text FROM pg_database WHERE datconnlimit = -2 ORDER BY 1";
+const KNOWN: &str = "SELECT lower(name), unit, boot_val, \
+    context = 'internal' OR source IN ('default', 'override', 'environment variable') AND setting <> coalesce(boot_val, '') FROM pg_settings";
 
 /// In the data directory of a standby.
 pub(crate) const KEPT_SOURCE_FILES: &str = "pgherd.source-settings.json";
@@ -42,6 +44,9 @@ pub struct SourceFiles {
     conf: String,
     auto_conf: String,
     hba: String,
+    /// What a running source has shown. It takes the place of the two files, which may lie elsewhere or include others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shown: Option<BTreeMap<String, String>>,
 }
 
 impl SourceFiles {
@@ -49,12 +54,27 @@ impl SourceFiles {
     #[must_use]
     pub fn read(pgdata: &Path) -> Self {
         let read = |name: &str| read_text(&pgdata.join(name));
-        Self { conf: read("postgresql.conf"), auto_conf: read("postgresql.auto.conf"), hba: read("pg_hba.conf") }
+        Self {
+            conf: read("postgresql.conf"),
+            auto_conf: read("postgresql.auto.conf"),
+            hba: read("pg_hba.conf"),
+            shown: None,
+        }
     }
 
     /// Keeps what is there in the data directory, for a standby that compares it at its promotion.
     pub(crate) fn keep(pgdata: &Path) -> Result<(), StepError> {
         Ok(write_record(&pgdata.join(KEPT_SOURCE_FILES), &Self::read(pgdata))?)
+    }
+
+    /// Keeps the settings of a running source, and lets the data inherit those that say what it means.
+    pub(crate) fn keep_shown(self, pgdata: &Path, shown: BTreeMap<String, String>) -> Result<(), StepError> {
+        if self.shown.as_ref() != Some(&shown) {
+            write_record(&pgdata.join(inherited::FILE_NAME), &inherit(&shown))?;
+            let kept = Self { conf: String::new(), auto_conf: String::new(), shown: Some(shown), ..self };
+            write_record(&pgdata.join(KEPT_SOURCE_FILES), &kept)?;
+        }
+        Ok(())
     }
 
     /// What [`Self::keep`] has kept.
@@ -75,13 +95,17 @@ pub async fn find_differences(agent: &Agent, source: &SourceFiles) -> Result<Vec
     let config = agent.config();
     let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
     let mut found = Vec::new();
-    let settings = merge_conf(&[select_users_part(&source.conf), &source.auto_conf]);
+    let known = observe_known(&session).await?;
+    let settings = match &source.shown {
+        Some(shown) => select_changed(shown, &known),
+        None => merge_conf(&[select_users_part(&source.conf), &source.auto_conf]),
+    };
     // What pgherd chooses here holds as well.
     let mut parameters = fit_defaults(config.size, None, &config.parameters);
     parameters.extend(config.parameters.clone());
-    let lost = find_lost_settings(&settings, &parameters, &observe_known(&session).await?);
+    let lost = find_lost_settings(&settings, &parameters, &known);
     tell(&mut found, "settings that were not taken over (set what you need in spec.postgresql.parameters)", &lost);
-    if source.conf.is_empty() {
+    if source.conf.is_empty() && source.shown.is_none() {
         let names = INHERITED.join(", ");
         found.push(format!(
             "the data came without postgresql.conf, so its settings are not known: set {names} in spec.postgresql.parameters as they were"
@@ -96,15 +120,15 @@ pub async fn find_differences(agent: &Agent, source: &SourceFiles) -> Result<Vec
         "entries of pg_hba.conf that were not taken over (add what you need to spec.postgresql.pgHba)",
         &entries,
     );
+    if source.shown.is_some() && source.hba.is_empty() {
+        found.push("the source's pg_hba.conf lies outside its data directory, so compare it with spec.postgresql.pgHba yourself".to_owned());
+    }
     if source.is_foreign() {
-        found.extend(find_taken_names(agent, &session).await?);
+        found.extend(find_taken_names(agent, &session, source).await?);
     }
     let Closed { databases, roles } = observe_closed(&session, &config.hba).await?;
     tell(&mut found, "databases that can't be opened, since the image lacks their locale", &databases);
     tell(&mut found, "roles that can't log in, since their password is stored as MD5", &roles);
-    for difference in &found {
-        tracing::warn!(difference, "this differs from the server that the data came from");
-    }
     Ok(found)
 }
 
@@ -126,16 +150,21 @@ pub(crate) fn tell(found: &mut Vec<String>, what: &str, names: &[String]) {
 }
 
 async fn observe_known(session: &Session) -> Result<BTreeMap<String, Known>, SqlError> {
-    let rows = session.query("SELECT lower(name), unit, boot_val FROM pg_settings", &[]).await?;
-    Ok(rows.iter().map(|row| (row.get(0), Known { unit: row.get(1), default: row.get(2) })).collect())
+    let rows = session.query(KNOWN, &[]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| (row.get(0), Known { unit: row.get(1), default: row.get(2), is_derived: row.get(3) }))
+        .collect())
 }
 
 /// The application's role and database have names that the source may have used.
-async fn find_taken_names(agent: &Agent, session: &Session) -> Result<Vec<String>, SqlError> {
+async fn find_taken_names(agent: &Agent, session: &Session, source: &SourceFiles) -> Result<Vec<String>, SqlError> {
     let read = |name: &str| fs::read_to_string(agent.layout.app.join(name)).unwrap_or_default().trim().to_owned();
     let (role, database) = (read("username"), read("dbname"));
     let mut found = Vec::new();
-    if !session.query("SELECT 1 FROM pg_roles WHERE rolname = $1", &[&role]).await?.is_empty() {
+    // The standby of a running server has its own check of the passwords.
+    if source.shown.is_none() && !session.query("SELECT 1 FROM pg_roles WHERE rolname = $1", &[&role]).await?.is_empty()
+    {
         found.push(format!(
             "the role {role} existed already: its password is now the one in the Secret {}-app",
             agent.config().cluster

@@ -72,10 +72,12 @@ pub enum Role {
         /// Whose history it follows; None for the newest one there is.
         timeline: Option<TimelineId>,
     },
-    /// It replays the archive of a standby cluster's source, and archives nothing.
+    /// It replays the WAL of a standby cluster's source, and archives nothing.
     Following {
         /// Clients are let in to read. They are not while the agent promotes it.
         admits_clients: bool,
+        /// `primary_conninfo` for a source that is a running server. Empty while it must not stream.
+        conninfo: String,
     },
     /// It has recovered a copy, and the agent masks the data. Nobody else can connect, and nothing is archived.
     Masking,
@@ -88,8 +90,8 @@ impl Role {
             Self::Primary { synchronous_standby_names: names, .. } | Self::Standby { promotion: Some(names), .. } => {
                 names.clone()
             }
-            Self::Standby { promotion: None, .. } | Self::Following { admits_clients: true } => names_of_nobody(),
-            Self::Following { admits_clients: false } | Self::Recovery { .. } | Self::Masking => String::new(),
+            Self::Standby { promotion: None, .. } | Self::Following { admits_clients: true, .. } => names_of_nobody(),
+            Self::Following { admits_clients: false, .. } | Self::Recovery { .. } | Self::Masking => String::new(),
         }
     }
 
@@ -150,9 +152,12 @@ fn build_conf_input(
             restore_command: restore(archiving),
             ..StandbyConf::default()
         }),
-        Role::Following { .. } => {
-            Some(StandbyConf { restore_command: restore(true), is_about_to_end: true, ..StandbyConf::default() })
-        }
+        Role::Following { conninfo, .. } => Some(StandbyConf {
+            primary_conninfo: conninfo.clone(),
+            restore_command: restore(config.source_server().is_none()),
+            is_about_to_end: true,
+            ..StandbyConf::default()
+        }),
         Role::Recovery { target, archived, timeline } => {
             Some(StandbyConf {
                 // PostgreSQL insists on a command; this one says that there is no such file.
@@ -234,7 +239,7 @@ fn admits_clients(role: &Role) -> bool {
     match role {
         Role::Primary { admits_clients, .. }
         | Role::Standby { admits_clients, .. }
-        | Role::Following { admits_clients } => *admits_clients,
+        | Role::Following { admits_clients, .. } => *admits_clients,
         Role::Recovery { .. } | Role::Masking => true,
     }
 }

@@ -47,6 +47,7 @@ use super::{
     process::{Process, ProcessState, StopMode},
     reserved::reserve_connection,
     reset::finish_reset,
+    source_server::RECEIVER_TIMEOUT,
     sql::SqlError,
     stray,
     upstream::{Upstream, UpstreamError},
@@ -165,6 +166,11 @@ impl LocalPostgres {
         if matches!(role, Role::Following { .. }) {
             // After a promotion the source's subscriptions must not run, and an archiver that fails would delay the stop by seconds.
             more = vec![format!("{SUBSCRIPTION_WORKERS}=0"), "archive_mode=off".to_owned()];
+            if config.source_server().is_some() {
+                // Whatever the spec says, no query and no slot of the receiver may keep the source from cleaning up.
+                more.extend(["hot_standby_feedback=off", "wal_receiver_create_temp_slot=off"].map(str::to_owned));
+                more.push(format!("wal_receiver_timeout={RECEIVER_TIMEOUT}"));
+            }
         }
         if !role.listens() {
             more.push("listen_addresses=".to_owned());

@@ -54,7 +54,7 @@ use crate::{
     steps::{
         bootstrap::show_recovery,
         catch_up::OwnArchive,
-        standby::{departure, token},
+        standby::{departure, source_server, token},
         stop,
     },
     tenure::{
@@ -218,6 +218,8 @@ fn start_other_tasks(agent: &Arc<Agent>, certificates: watch::Receiver<u64>) -> 
     });
     tasks.keep("store-change", agent, departure::keep_noting);
     tasks.keep("token-withdrawal", agent, token::keep_withdrawing);
+    tasks.keep("source-link", agent, source_server::link::keep_linked);
+    tasks.keep("take-over-checks", agent, source_server::readiness::keep_checking);
     tasks.keep("catalog", agent, catalog::keep_looking);
     tasks.keep("health", agent, health::keep_checking);
     tasks.keep("cache-warming", agent, warming::keep_warm);

@@ -32,6 +32,7 @@ use crate::{
         archive::{Archive, intake::ArchiveRemainder, tails::TailStorage},
         script_runner::ScriptRunner,
         server::Server,
+        source_link::SourceLink,
         source_watch::SourceWatch,
         timeouts::Timeouts,
         warming::WarmingState,
@@ -92,6 +93,8 @@ pub struct Agent {
     pub certificates: watch::Sender<String>,
     /// What an instance of a standby cluster knows of the source's archive.
     pub source_watch: tokio::sync::Mutex<SourceWatch>,
+    /// What it knows of a source that is a running server.
+    pub source_link: SourceLink,
     pub warming: WarmingState,
     /// Wakes the control loop.
     pub wake: Notify,
@@ -140,6 +143,7 @@ impl Agent {
             kept_orphans: tokio::sync::Mutex::default(),
             migrating: tokio::sync::Mutex::new(None),
             certificates: watch::Sender::default(),
+            source_link: SourceLink::default(),
             source_watch: tokio::sync::Mutex::default(),
             warming: WarmingState::default(),
             wake: Notify::new(),

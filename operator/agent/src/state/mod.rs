@@ -8,6 +8,7 @@ pub(crate) mod housekeeping;
 pub mod script_runner;
 pub mod server;
 pub mod settings;
+pub mod source_link;
 pub mod source_watch;
 pub mod status;
 pub mod timeouts;

@@ -9,7 +9,10 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    agent_api::Demand, backup::record::ClusterLocation, cluster::standby::following::Standstill, postgres::lsn::Lsn,
+    agent_api::{Demand, Verdict},
+    backup::record::ClusterLocation,
+    cluster::standby::following::Standstill,
+    postgres::lsn::Lsn,
 };
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -51,6 +54,8 @@ pub struct SourceWatch {
     broken: Option<WalBreak>,
     /// When a new copy may be tried again, and why the last one failed.
     pub(crate) failed_copy: Option<(Instant, String)>,
+    /// When the hosts of a source server were last asked for the present demand, and the verdict on their answers.
+    pub(crate) hosts: Option<(Instant, Verdict)>,
 }
 
 impl SourceWatch {
@@ -139,7 +144,7 @@ impl SourceWatch {
     pub(crate) fn note_demand(&mut self, demand: Option<&Demand>) -> bool {
         let has_changed = self.demand.as_ref() != demand;
         if has_changed {
-            self.demand = demand.cloned();
+            (self.demand, self.hosts) = (demand.cloned(), None);
             self.urge();
         }
         has_changed && demand.is_some()

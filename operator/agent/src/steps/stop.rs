@@ -87,7 +87,7 @@ pub async fn release(agent: &Agent, term: Term, why: &str) -> Result<(), StepErr
 pub fn show_waiting(agent: &Agent, why: &str) {
     let phase = match agent.server.role() {
         Some(Role::Standby { upstream: None, .. }) => Phase::Sealed,
-        Some(Role::Following { admits_clients: true }) => Phase::Replica,
+        Some(Role::Following { admits_clients: true, .. }) => Phase::Replica,
         Some(_) => Phase::Starting,
         None => Phase::Waiting,
     };

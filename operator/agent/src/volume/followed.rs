@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use pgherd_core::{
     agent_api::{FollowerStage, Reached},
     cluster::standby::following::ArchiveOutline,
-    postgres::{handover_token::HandoverToken, lsn::Lsn, timeline::TimelineHistory},
+    postgres::{handover_token::HandoverToken, lsn::Lsn, shutdown::Shutdown, timeline::TimelineHistory},
 };
 use serde::{Deserialize, Serialize};
 
@@ -28,7 +28,7 @@ pub const FILE_NAME: &str = "pgherd.followed.json";
 #[serde(rename_all = "camelCase")]
 pub struct Followed {
     pub system_id: String,
-    /// The id of the backup that it was made from; None if the volume had the data before.
+    /// The id of the backup that it was made from; None if it was copied from a server, or if the volume had the data before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
     /// `Following` or `Promoting`.
@@ -40,6 +40,9 @@ pub struct Followed {
     /// The token that was found to be the end of the source's archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<HandoverToken>,
+    /// The stop of a source server that was proven when the promotion began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown: Option<Shutdown>,
 }
 
 impl Followed {

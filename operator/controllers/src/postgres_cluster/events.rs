@@ -27,6 +27,8 @@ const WARNINGS: [(&str, &str, &[Reason]); 17] = [
         "Observe",
         &[
             Reason::SourceUnreadable,
+            Reason::SourceUnusable,
+            Reason::CopyNeeded,
             Reason::SourceWalMissing,
             Reason::SourceReplaced,
             Reason::CopyingAnew,

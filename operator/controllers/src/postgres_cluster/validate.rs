@@ -123,6 +123,7 @@ pub fn validate_cluster(
         store,
         parallelism: spec.backup.as_ref().and_then(|backup| backup.parallelism),
         recovery_store,
+        source_server_secret: spec.source_server_secret().map(str::to_owned),
         replica_source: spec.replica_source.unwrap_or_default(),
         bootstrap,
         resume: resume::validate_resume(cluster, &mut problems),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::{InitdbOptions, MonitoringConfig, ResumeConfig, StandbyConfig};
+use super::{InitdbOptions, MonitoringConfig, ResumeConfig, SourceServerConfig, StandbyConfig};
 use crate::{
     backup::{
         record::{BackupLocation, StoreConfig},
@@ -233,6 +233,12 @@ impl InstanceConfig {
             pooler: self.has_pooler,
             client_ca: self.has_client_ca,
         }
+    }
+
+    /// Set while the cluster is the standby of a running server.
+    #[must_use]
+    pub fn source_server(&self) -> Option<&SourceServerConfig> {
+        self.standby.as_ref()?.server.as_ref()
     }
 
     /// What the agent may spend on the object store in a container with `memory_limit`. An instance without a limit keeps to the memory

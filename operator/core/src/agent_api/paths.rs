@@ -53,3 +53,5 @@ pub const ENCRYPTION: &str = "/etc/pgherd/encryption";
 pub const RECOVERY_ENCRYPTION: &str = "/etc/pgherd/recovery-encryption";
 /// Key of the Secret, and file in the folder: lines `AGE-SECRET-KEY-1…`.
 pub const AGE_IDENTITY: &str = "identity";
+/// The Secret of the server that a standby follows: `uri`, and usually `ca.crt`.
+pub const SOURCE_SERVER: &str = "/etc/pgherd/source-server";

@@ -1,4 +1,4 @@
-//! What the operator and the agents of a standby cluster tell each other. A *follower* is an instance of a standby: it replays the archive of
+//! What the operator and the agents of a standby cluster tell each other. A *follower* is an instance of a standby: it replays the WAL of
 //! the source, and is no member until the standby is promoted.
 
 use std::fmt;
@@ -6,7 +6,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::postgres::{handover_token::HandoverToken, lsn::Lsn, timeline::TimelineId};
+use crate::postgres::{handover_token::HandoverToken, lsn::Lsn, shutdown::Shutdown, timeline::TimelineId};
 
 /// The recovery of [`super::Bootstrap::Recovery`] does not end by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,6 +15,21 @@ pub struct StandbyConfig {
     /// It ends once a follower meets this demand.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promote: Option<Demand>,
+    /// The source is a running server instead of an archive. The bootstrap is `Initdb` then, for which earlier agents find no source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<SourceServerConfig>,
+}
+
+/// What a follower needs to know about a running source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SourceServerConfig {
+    /// The folder with `uri` and `ca.crt`.
+    pub secret_dir: String,
+    /// The system identifier of the database for which the user accepts another sort order.
+    pub accepted_sort_order: Option<String>,
+    /// The roles that get a generated password at the promotion.
+    pub generated_passwords: Vec<String>,
 }
 
 /// What a follower must have before it may be promoted.
@@ -25,6 +40,8 @@ pub enum Demand {
     Reached(Timestamp),
     /// The last record of the retired source.
     Handover(HandoverToken),
+    /// The last record of a source server that the user has stopped.
+    Shutdown(Shutdown),
 }
 
 impl fmt::Display for Demand {
@@ -33,6 +50,7 @@ impl fmt::Display for Demand {
         match self {
             Self::Reached(time) => write!(f, "reached {time}"),
             Self::Handover(token) => write!(f, "handover {token}"),
+            Self::Shutdown(stop) => write!(f, "shutdown at {} on timeline {}", stop.checkpoint, stop.timeline.0),
         }
     }
 }
@@ -52,6 +70,22 @@ pub struct FollowerStatus {
     /// The demand that it has read, and whether it meets that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer: Option<(Demand, Verdict)>,
+    /// The end of the WAL on a source server, while that server answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_lsn: Option<Lsn>,
+    /// What it has found in its copy of a source server. None until it has looked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub readiness: Option<Readiness>,
+}
+
+/// What a promotion would change. Each entry is a sentence.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Readiness {
+    /// These block a planned promotion.
+    pub obstacles: Vec<String>,
+    /// These don't.
+    pub differences: Vec<String>,
 }
 
 /// What the volume of a follower holds.
@@ -60,7 +94,7 @@ pub enum FollowerStage {
     /// Nothing that can follow yet.
     #[default]
     Empty,
-    /// Data that replays the source's archive.
+    /// Data that replays the source's WAL.
     Following,
     /// Data whose promotion has begun. It may be on a timeline of its own, so it never follows again.
     Promoting,
@@ -95,6 +129,12 @@ pub struct Trouble {
 pub enum TroubleKind {
     /// The volume holds a standby that was promoted, and nothing shows that the source has its commits.
     PromotedData,
+    /// The source server refuses the follower, or must not be followed.
+    ServerUnusable,
+    /// The data can't follow the source server, which is copied again only on request.
+    CopyNeeded,
+    /// No host of the source server answers as a primary.
+    ServerUnreachable,
     /// Requests to the source's object store fail, or it holds nothing of this database.
     ArchiveUnreadable,
     /// The follower needs a new copy, and can't make one.

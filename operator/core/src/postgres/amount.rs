@@ -31,6 +31,12 @@ pub fn is_same_value(one: &str, other: &str, unit: Option<&str>) -> bool {
     }
 }
 
+/// The bytes of a size as `SHOW` prints it. None for -1, which means no limit.
+#[must_use]
+pub fn parse_shown_bytes(text: &str) -> Option<u64> {
+    format!("{:.0}", parse(text, 1.0)?).parse().ok()
+}
+
 /// A number with a unit, or without one in units of `own`; a unit alone is one of it.
 fn parse(text: &str, own: f64) -> Option<f64> {
     let end = text.find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '-' | '+'))).unwrap_or(text.len());

@@ -27,6 +27,7 @@ pub mod roles;
 pub mod sandbox;
 pub mod segment;
 pub mod session_settings;
+pub mod shutdown;
 pub mod source;
 pub mod standby_minimums;
 pub mod statements;

@@ -133,7 +133,7 @@ fn matches(pattern: &str, name: &str) -> bool {
     pattern.strip_suffix('*').map_or(name == pattern, |prefix| name.starts_with(prefix))
 }
 
-pub(super) fn check_parameter(name: &str, value: &str) -> Result<(), ParameterError> {
+pub fn check_parameter(name: &str, value: &str) -> Result<(), ParameterError> {
     if !is_parameter_name(name) {
         return Err(refusal(
             name,

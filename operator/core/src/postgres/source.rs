@@ -12,6 +12,16 @@ use super::{
 /// Chosen for the machine or its log, whatever anybody sets.
 const OF_THE_MACHINE: [&str; 5] =
     ["dynamic_shared_memory_type", "log_timezone", "max_slot_wal_keep_size", "min_wal_size", "wal_keep_size"];
+/// `SHOW` gives the values of its own session for the settings that begin like this, or prints them in octal.
+const OF_THE_SESSION: [&str; 7] = [
+    "application_name",
+    "client_encoding",
+    "log_file_mode",
+    "tcp_",
+    "transaction_isolation",
+    "transaction_read_only",
+    "unix_socket_",
+];
 /// One locale under several names, which is PostgreSQL's default.
 const NO_LOCALE: [&str; 4] = ["C", "POSIX", "C.UTF-8", "C.utf8"];
 /// Begins the user's part of a postgresql.conf of pgherd's; the next comment ends it.
@@ -44,6 +54,8 @@ pub struct Known {
     pub unit: Option<String>,
     /// `pg_settings.boot_val`: what holds where nobody sets it.
     pub default: Option<String>,
+    /// The server computes it, so its default says nothing.
+    pub is_derived: bool,
 }
 
 /// The part of a source's postgresql.conf that somebody set. Of a file of pgherd's that is the parameters of its spec: the rest was chosen for
@@ -55,6 +67,22 @@ pub fn select_users_part(conf: &str) -> &str {
     }
     let users = conf.split_once(USERS_HEADER).map_or("", |(_, users)| users);
     users.split_once("\n#").map_or(users, |(users, _)| users)
+}
+
+/// Of the settings that a running server has shown, those that somebody has probably set.
+#[must_use]
+pub fn select_changed(shown: &BTreeMap<String, String>, known: &BTreeMap<String, Known>) -> BTreeMap<String, String> {
+    let is_changed = |name: &str, value: &str| match known.get(name) {
+        Some(about) => {
+            !about.is_derived
+                && !is_same_value(value, about.default.as_deref().unwrap_or_default(), about.unit.as_deref())
+        }
+        // A module that is not loaded here has many settings, and their defaults are unknown.
+        None => false,
+    };
+    let is_of_session = |name: &str| OF_THE_SESSION.iter().any(|start| name.starts_with(start));
+    let changed = shown.iter().filter(|(name, value)| is_changed(name, value) && !is_of_session(name));
+    changed.map(|(name, value)| (name.clone(), value.clone())).collect()
 }
 
 /// Settings of the source that a user would have to write into the spec to have them again, as `name = value`. Those of extensions by their
@@ -137,10 +165,13 @@ mod tests {
             ("wal_level", "logical"),
             ("work_mem", "17MB"),
         ]);
-        let known =
-            |unit: &str, default: &str| Known { unit: Some(unit.to_owned()), default: Some(default.to_owned()) };
+        let known = |unit: &str, default: &str| Known {
+            is_derived: false,
+            unit: Some(unit.to_owned()),
+            default: Some(default.to_owned()),
+        };
         let known = BTreeMap::from([
-            ("max_connections".to_owned(), Known { unit: None, default: Some("100".to_owned()) }),
+            ("max_connections".to_owned(), Known { is_derived: false, unit: None, default: Some("100".to_owned()) }),
             ("shared_buffers".to_owned(), known("8kB", "16384")),
             ("work_mem".to_owned(), known("kB", "4096")),
         ]);

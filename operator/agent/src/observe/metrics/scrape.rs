@@ -99,7 +99,7 @@ impl Scraper {
         if monitoring.queries.is_empty()
             || sample.lockout.is_some()
             || (may_exist(&self.agent.layout.building_marker())
-                && self.agent.server.role() != Some(Role::Following { admits_clients: true }))
+                && !matches!(self.agent.server.role(), Some(Role::Following { admits_clients: true, .. })))
             || matches!(self.agent.server.role(), Some(Role::Standby { upstream: None, .. }))
         {
             return true;

@@ -54,7 +54,7 @@ pub(crate) async fn observe_unfinished_end(pgdata: &Path, from: Lsn, segment_byt
 }
 
 /// Returns the end, and the position of the page on which the valid WAL has ended.
-fn read_on(pgdata: &Path, mut end: WalEnd, segment_bytes: u64) -> io::Result<(WalEnd, Lsn)> {
+pub(crate) fn read_on(pgdata: &Path, mut end: WalEnd, segment_bytes: u64) -> io::Result<(WalEnd, Lsn)> {
     let (mut segment, mut last_page) = (None, end.lsn);
     end.advance(|position| {
         last_page = position;

@@ -186,6 +186,9 @@ pub(crate) async fn look_after(agent: &Agent, source: &SourceFiles, kind: Recove
         tracing::warn!(error = %error, "failed to compare the settings with those of the server that the data came from");
         Vec::new()
     });
+    for difference in &differences {
+        tracing::warn!(difference, "this differs from the server that the data came from");
+    }
     Ok(Recovered { disabled, differences: [followed, differences].concat(), last_transaction: None })
 }
 

@@ -22,7 +22,7 @@ use super::{
     own_end::{LastWal, observe_last_wal},
     promoted::refuse_promoted,
     record::Followed,
-    show_kept,
+    show_kept, source_server,
 };
 use crate::{
     base::causes::describe_chain,
@@ -45,6 +45,9 @@ pub async fn adopt(agent: &Agent, system_id: &str) -> Result<(), StepError> {
     stop_server(agent).await;
     if finish_move(&agent.layout)? {
         return Ok(());
+    }
+    if agent.config().source_server().is_some() {
+        return Err(source_server::refuse_member(agent));
     }
     Box::pin(refuse_promoted(agent, system_id)).await?;
     agent.board.set_phase(Phase::Restoring, "comparing the data on its volume with the source's archive");
@@ -120,6 +123,7 @@ fn keep(agent: &Agent, system_id: &str, last: &LastWal) -> Result<(), StepError>
         history: end.history.clone(),
         reached: Reached { timeline: end.history.timeline, lsn: end.lsn, time: observe_time(agent, last) },
         handover: None,
+        shutdown: None,
     };
     followed.write(pgdata)?;
     mark(&agent.layout, Purpose::Follow)?;

@@ -9,16 +9,18 @@ use pgherd_core::{
     postgres::handover_token::HandoverToken,
 };
 
-use super::{finding::name_archived, locate_source, record::Followed, token::explain_used};
+use super::{
+    finding::name_archived, locate_source, record::Followed, source_server::proof::judge_shutdown, token::explain_used,
+};
 use crate::state::{agent::Agent, error::StepError, source_watch::SourceWatch};
 
 /// The way on when the end of the source's WAL can't be had.
 const OR_ACCEPT_LOSS: &str = "To go on without the commits that may be missing, set promote.reached instead";
 
-pub(super) fn judge(
+pub(super) async fn judge(
     agent: &Agent,
     followed: &mut Followed,
-    watch: &SourceWatch,
+    watch: &mut SourceWatch,
     demand: &Demand,
 ) -> Result<Verdict, StepError> {
     let is_following = followed.stage == FollowerStage::Following;
@@ -27,6 +29,7 @@ pub(super) fn judge(
             Some(broken) => judge_time_at_break(*time, &followed.reached, &broken.to_string()),
             None => judge_time(*time, &followed.reached),
         },
+        Demand::Shutdown(stop) => judge_shutdown(agent, followed, watch, stop).await?,
         Demand::Handover(token) if is_following => judge_handover(agent, followed, watch, token)?,
         Demand::Handover(token) if followed.handover.as_ref() == Some(token) && followed.reached.lsn >= token.end() => {
             Verdict::Met

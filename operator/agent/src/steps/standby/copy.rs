@@ -15,7 +15,7 @@ use pgherd_core::{
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{follow::stop_server, locate_source, record::Followed};
+use super::{follow::stop_server, locate_source, record::Followed, source_server};
 use crate::{
     base::causes::describe_chain,
     observe::{differences::SourceFiles, health::checksums},
@@ -39,6 +39,9 @@ pub async fn copy_source(agent: &Agent) -> Result<(), StepError> {
     // The last agent may have ended between two renames, and the source's store may be gone by now.
     if finish_move(&agent.layout)? {
         return Ok(());
+    }
+    if agent.config().source_server().is_some() {
+        return Box::pin(source_server::copy::copy(agent)).await;
     }
     agent.board.set_phase(Phase::Restoring, "looking for the source's newest backup");
     let (store, plan) = plan(agent, &locate_source(agent, None)?, None).await?;
@@ -159,15 +162,16 @@ async fn download(
         history: observe_history(&folder, backup.timeline),
         reached: Reached { timeline: backup.timeline, lsn: backup.stop_lsn, time },
         handover: None,
+        shutdown: None,
     };
     followed.write(&folder)?;
     Ok((bytes, hold))
 }
 
 /// Returns once another instance is promoted, which is then copied instead, or once data that has `reached` that time could be promoted.
-async fn await_promotion(agent: &Agent, reached: Option<Timestamp>) {
+pub(super) async fn await_promotion(agent: &Agent, reached: Option<Timestamp>) {
     let (mut register, mut config) = (agent.lease.register.subscribe(), agent.config_changes());
-    let is_met = |config: &Arc<InstanceConfig>| matches!(config.standby, Some(StandbyConfig { promote: Some(Demand::Reached(time)) }) if Some(time) <= reached);
+    let is_met = |config: &Arc<InstanceConfig>| matches!(config.standby, Some(StandbyConfig { promote: Some(Demand::Reached(time)), .. }) if Some(time) <= reached);
     tokio::select! {
         _ = register.wait_for(|seen| seen.as_ref().is_some_and(|seen| seen.lease.register.holder.is_some())) => {}
         true = async { config.wait_for(is_met).await.is_ok() } => {}

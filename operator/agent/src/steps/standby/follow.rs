@@ -1,4 +1,4 @@
-//! The step that a follower repeats: it keeps PostgreSQL replaying, notes how far that is, and compares it with the source's archive.
+//! The step that a follower repeats: it keeps PostgreSQL replaying, notes how far that is, and compares it with the source.
 
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ use super::{
     histories::{place_histories, remove_histories_above},
     locate_source,
     record::Followed,
+    source_server,
 };
 use crate::{
     base::causes::describe_chain,
@@ -25,6 +26,7 @@ use crate::{
         interface::TIMEOUT,
         probe::Sample,
         process::{ProcessState, StopMode},
+        source_server::SourceError,
     },
     state::{
         agent::Agent,
@@ -33,7 +35,7 @@ use crate::{
         source_watch::{SOON, SourceWatch, USUALLY},
         status,
     },
-    volume::{followed::remove_superseded, validate_room, wal_dir::observe_history},
+    volume::{folders::surely_exists, followed::remove_superseded, validate_room, wal_dir::observe_history},
 };
 
 /// The pause after a download that failed. It has read much, unlike a plan that failed.
@@ -57,20 +59,24 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
         (Some(_), Ok(found)) if found.is_abandoned && watch.failed_copy.is_none() => Some(Verdict::Pending(
             "the source has discarded the standby's newest data, so a new copy is made first".to_owned(),
         )),
-        (Some(demand), Ok(_)) => Some(judge(agent, &mut followed, &watch, demand)?),
+        (Some(demand), Ok(_)) => Some(judge(agent, &mut followed, &mut watch, demand).await?),
     };
     if !matches!(demand, Some(Demand::Handover(_))) {
         agent.archive.feed.set_last_segment(None);
     }
     let is_met = verdict == Some(Verdict::Met);
-    // The source has stopped, so nobody can write until the replay has reached the token.
-    if !is_met && matches!(&demand, Some(Demand::Handover(token)) if followed.handover.as_ref() == Some(token)) {
+    // The source has stopped, so nobody can write until the replay has reached its last record.
+    let has_token = matches!(&demand, Some(Demand::Handover(token)) if followed.handover.as_ref() == Some(token));
+    if !is_met && (has_token || matches!((&demand, &verdict), (Some(Demand::Shutdown(_)), Some(Verdict::Pending(_))))) {
         hurry_replay(agent).await;
     }
     agent.board.update(|status| status.follower.get_or_insert_default().answer = demand.zip(verdict));
     let Finding { trouble, outdated, is_abandoned } = found?;
     match outdated {
         Some(_) if is_met => {}
+        Some(_) if agent.config().source_server().is_some() => {
+            show_trouble(agent, Some(SourceError::Promoted.to_trouble()))
+        }
         Some(why) => replace(agent, &followed, &mut watch, &why, is_abandoned).await,
         None => {
             watch.failed_copy = None;
@@ -117,7 +123,7 @@ async fn replace(agent: &Agent, followed: &Followed, watch: &mut SourceWatch, wh
     show_trouble(agent, trouble);
 }
 
-fn show_trouble(agent: &Agent, trouble: Option<Trouble>) {
+pub(super) fn show_trouble(agent: &Agent, trouble: Option<Trouble>) {
     agent.board.update(|status| status.follower.get_or_insert_default().trouble = trouble);
 }
 
@@ -133,14 +139,17 @@ pub(super) async fn advance(
         let why = "its data has left the source's history by a promotion".to_owned();
         return Ok(Finding { outdated: Some(why), ..Finding::default() });
     }
-    let location = locate_source(agent, Some(&followed.system_id))?.cluster;
     let sample = agent.server.sample();
     if sample.as_ref().is_some_and(|sample| !sample.in_recovery) {
         tracing::warn!("somebody has promoted PostgreSQL by hand; stopping it");
         stop_server(agent).await;
         return leave_history(agent, followed).map(|()| Finding::default());
     }
-    keep_server(agent, followed).await?;
+    if agent.config().source_server().is_some() {
+        return source_server::follow::advance(agent, followed, watch, sample.as_ref()).await;
+    }
+    let location = locate_source(agent, Some(&followed.system_id))?.cluster;
+    keep_server(agent, followed, String::new()).await?;
     if let Some(sample) = &sample {
         note_progress(agent, followed, sample)?;
     }
@@ -186,11 +195,14 @@ pub(super) async fn advance(
 }
 
 /// Starts the server if it is down, and brings it the present configuration.
-async fn keep_server(agent: &Agent, followed: &mut Followed) -> Result<(), StepError> {
-    let (server, role) = (&agent.server, Role::Following { admits_clients: true });
+pub(super) async fn keep_server(agent: &Agent, followed: &mut Followed, conninfo: String) -> Result<(), StepError> {
+    let (server, role) = (&agent.server, Role::Following { admits_clients: true, conninfo });
     if server.postgres.state().await != ProcessState::Running {
         let control = server.postgres.control().await?;
-        if control.timeline > followed.history.timeline {
+        // A WAL receiver follows the source's failover by itself. Only a promotion of this server deletes the signal file.
+        let has_streamed =
+            agent.config().source_server().is_some() && surely_exists(&agent.layout.pgdata.join("standby.signal"));
+        if control.timeline > followed.history.timeline && !has_streamed {
             return leave_history(agent, followed);
         }
         // The replay may have passed a fork just before the agent learned of it.

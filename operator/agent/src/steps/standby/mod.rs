@@ -12,6 +12,7 @@ pub mod join;
 mod own_end;
 mod promoted;
 pub mod record;
+pub mod source_server;
 pub mod take_over;
 pub mod token;
 
@@ -42,9 +43,9 @@ pub fn observe_order(agent: &Agent, data: &DataView) -> Result<Option<StandbyOrd
     };
     if !matches!(data, DataView::Followed { .. }) {
         agent.board.update(|status| {
-            // What `adopt` has found out about a member stays until its next attempt.
-            let is_adopted = order.is_some() && matches!(data, DataView::Ready { .. });
-            let trouble = status.follower.take().and_then(|follower| follower.trouble).filter(|_| is_adopted);
+            // What a step has found out about a member or a source server stays until its next attempt.
+            let stays = order.is_some() && (matches!(data, DataView::Ready { .. }) || config.source_server().is_some());
+            let trouble = status.follower.take().and_then(|follower| follower.trouble).filter(|_| stays);
             status.follower = stage.map(|stage| FollowerStatus { stage, trouble, ..FollowerStatus::default() });
         });
     }

@@ -17,6 +17,7 @@ use super::{
     follow::{advance, hurry_replay, leave_history, start_server},
     histories::note_promotion,
     record::Followed,
+    source_server,
     token::use_token,
 };
 use crate::{
@@ -60,24 +61,28 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
     if followed.stage == FollowerStage::Following {
         advance(agent, &mut followed, &mut watch).await?;
     }
-    require_met(agent, &mut followed, &watch, &demand)?;
+    require_met(agent, &mut followed, &mut watch, &demand).await?;
     renew(agent, register.term).await?;
     agent.lease.prepare(register.term)?;
     if followed.stage == FollowerStage::Following {
-        if matches!(demand, Demand::Reached(_)) {
+        if matches!(demand, Demand::Reached(_)) && agent.config().source_server().is_none() {
             replay_the_rest(agent, &mut followed, &mut watch).await?;
             watch.look_for_break(followed.reached.lsn, STORE_TIMEOUT).await;
             if watch.find_break(followed.reached.lsn).is_some() {
-                require_met(agent, &mut followed, &watch, &demand)?;
+                require_met(agent, &mut followed, &mut watch, &demand).await?;
             }
         }
         if let Demand::Handover(token) = &demand {
             use_token(agent, &mut followed, token).await.inspect_err(|_| watch.urge())?;
         }
+        if let Demand::Shutdown(stop) = &demand {
+            followed.shutdown = Some(stop.clone());
+        }
         leave_history(agent, &mut followed)?;
     }
     end_recovery(agent, register, &followed).await?;
     let mut report = finish(agent, &followed, &demand).await?;
+    source_server::readiness::add_findings(agent, &mut report.differences);
     report.differences.extend(describe_unreplayed(&followed, &watch));
     followed.complete(agent, &describe_first_member(agent, register)).await?;
     agent.board.update(|status| status.source = Some(report));
@@ -85,8 +90,17 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
     Ok(())
 }
 
-fn require_met(agent: &Agent, followed: &mut Followed, watch: &SourceWatch, demand: &Demand) -> Result<(), StepError> {
-    let (Verdict::Pending(why) | Verdict::Refused(why)) = judge(agent, followed, watch, demand)? else { return Ok(()) };
+async fn require_met(
+    agent: &Agent,
+    followed: &mut Followed,
+    watch: &mut SourceWatch,
+    demand: &Demand,
+) -> Result<(), StepError> {
+    // A source server may have started again since its hosts were asked.
+    watch.hosts = None;
+    let (Verdict::Pending(why) | Verdict::Refused(why)) = judge(agent, followed, watch, demand).await? else {
+        return Ok(());
+    };
     // Without renewals the operator chooses again.
     agent.lease.disarm().map_err(LeaseError::Fencer)?;
     Err(StepError::NotYet(why))
@@ -141,7 +155,7 @@ fn describe_unreplayed(followed: &Followed, watch: &SourceWatch) -> Option<Strin
 
 /// Ends the sessions of all clients, and then the recovery.
 async fn end_recovery(agent: &Agent, register: &Register, followed: &Followed) -> Result<(), StepError> {
-    let (server, role) = (&agent.server, Role::Following { admits_clients: false });
+    let (server, role) = (&agent.server, Role::Following { admits_clients: false, conninfo: String::new() });
     agent.archive.feed.set_source(None);
     if server.postgres.state().await != ProcessState::Running {
         start_server(agent, role).await?;

@@ -71,7 +71,7 @@ impl Site {
 
     /// Sets `promote` for these instances.
     pub(super) fn demand(&mut self, instances: &[&Instance], demand: Demand) {
-        self.cluster.config.standby = Some(StandbyConfig { promote: Some(demand) });
+        self.cluster.config.standby.get_or_insert_default().promote = Some(demand);
         self.deliver(instances);
     }
 

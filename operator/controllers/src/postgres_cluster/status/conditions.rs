@@ -148,6 +148,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
         }
     }
     all.extend(is_following.then(|| standby::standby(input)));
+    all.extend(standby::ready_to_take_over(input).filter(|_| is_following));
     all.extend(list_warnings(input, members));
     all.extend(pooler);
     all.extend(pooler_secure(input));

@@ -57,7 +57,8 @@ pub(super) fn describe_source(input: &StatusInput<'_>) -> (Option<u32>, Vec<Stri
 }
 
 fn is_asked_for(input: &StatusInput<'_>) -> bool {
-    matches!(input.cluster.bootstrap, Bootstrap::Recovery { .. } | Bootstrap::Import { .. })
+    input.cluster.source_server_secret.is_some()
+        || matches!(input.cluster.bootstrap, Bootstrap::Recovery { .. } | Bootstrap::Import { .. })
 }
 
 /// After a restore in place, the holder reports that restore as its source.

@@ -1,10 +1,13 @@
 //! `status.standby` and `status.handover`.
 
+use jiff::Timestamp;
 use pgherd_core::agent_api::Reached;
 use pgherd_crds::v1alpha1::postgres_cluster::{StandbyPhase, StandbyStatus};
 
 use super::input::StatusInput;
 use crate::postgres_cluster::decide::{retirement::find_token, standby::name_first_backup};
+
+const RENEW_AFTER_SECONDS: i64 = 5;
 
 /// How far the furthest instance is. What was published stays while no instance with data answers, and after the promotion.
 pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
@@ -14,27 +17,48 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
         let published = published.filter(|known| known.reached_time.is_some())?;
         let made = input.executed.and_then(|executed| executed.restore_backup.clone());
         let backup = published.backup.clone().or(made.filter(|name| *name == name_first_backup(input.cluster)));
-        return Some(StandbyStatus { phase: StandbyPhase::Promoted, backup, ..published });
+        return Some(StandbyStatus {
+            phase: StandbyPhase::Promoted,
+            backup,
+            lag_bytes: None,
+            differences: Vec::new(),
+            ..published
+        });
     };
     let statuses = input.observed.pods.iter().filter_map(|pod| pod.status());
     let reached = statuses.filter_map(|status| Some((status.follower.as_ref()?.reached?, &status.system_id)));
     // The instance that is being promoted soon stops reporting, and the others may be behind it.
     let known = published.unwrap_or_default();
+    let followers = || input.observed.pods.iter().filter_map(|pod| pod.status()?.follower.as_ref());
+    let source_lsn = followers().filter_map(|follower| follower.source_lsn).max();
+    let differences = followers().find_map(|follower| Some(follower.readiness.as_ref()?.differences.clone()));
+    let known = StandbyStatus { phase, differences: differences.unwrap_or(known.differences), ..known };
+    if source_lsn.is_some() && is_recent(&known, input.now.wall) {
+        return Some(known);
+    }
     let is_behind = |it: &Reached| known.reached_lsn.as_ref().and_then(|lsn| lsn.parse().ok()) > Some(it.lsn);
     let furthest = reached
         .max_by_key(|(it, _)| (it.timeline, it.lsn))
-        .filter(|(it, _)| phase == StandbyPhase::Following || !is_behind(it));
+        .filter(|(it, _)| known.phase == StandbyPhase::Following || !is_behind(it));
     Some(match furthest {
         Some((Reached { timeline, lsn, time }, system_id)) => StandbyStatus {
-            phase,
+            phase: known.phase,
             reached_time: Some(time.to_string()),
             reached_lsn: Some(lsn.to_string()),
             timeline: Some(timeline.0),
             system_id: system_id.clone().or(known.system_id),
+            lag_bytes: source_lsn.and_then(|end| i64::try_from(end.bytes_since(lsn)).ok()),
+            differences: known.differences,
             backup: None,
         },
-        None => StandbyStatus { phase, ..known },
+        None => StandbyStatus { lag_bytes: None, ..known },
     })
+}
+
+/// A standby that streams advances all the time, which is not worth a write in each round.
+fn is_recent(known: &StandbyStatus, now: Timestamp) -> bool {
+    let time = known.reached_time.as_ref().and_then(|time| time.parse().ok());
+    known.lag_bytes.is_some() && time.is_some_and(|time| now.duration_since(time).as_secs().abs() < RENEW_AFTER_SECONDS)
 }
 
 pub(super) fn build_handover(input: &StatusInput<'_>) -> Option<String> {

@@ -60,6 +60,10 @@ fn validate_recovery(
         return (live.unwrap_or(Bootstrap::Initdb), None);
     }
     let target = validate_target(recovery.target.as_ref(), &format!("{FIELD}.target"), problems);
+    if recovery.from.connection_secret_ref.is_some() {
+        check_server(cluster, &recovery.from, problems);
+        return (Bootstrap::Initdb, None);
+    }
     let timeline = recovery.timeline.map(TimelineId);
     if timeline.is_some() && recovery.from.archive.is_some() {
         problems.add(
@@ -75,6 +79,17 @@ fn validate_recovery(
     match resolved {
         Some((bootstrap, store)) => (bootstrap, Some(store)),
         None => (Bootstrap::Initdb, None),
+    }
+}
+
+/// Without the standby, such a cluster would begin with an empty database.
+fn check_server(cluster: &PostgresCluster, from: &RecoverySource, problems: &mut Problems) {
+    let field = format!("{FIELD}.from.connectionSecretRef");
+    if !cluster.is_standby() {
+        problems.add(&field, "needs target.standby: the cluster follows that server until you promote it");
+    }
+    if from.object_store.is_some() || from.cluster.is_some() || from.system_id.is_some() || from.encryption.is_some() {
+        problems.add(&field, "names a running server: remove all other fields of from");
     }
 }
 

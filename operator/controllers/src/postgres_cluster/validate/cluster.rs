@@ -68,6 +68,8 @@ pub struct ValidatedCluster {
     pub parallelism: Option<u32>,
     /// Where the first data directory is restored from; none once the cluster was bootstrapped.
     pub recovery_store: Option<ValidatedStore>,
+    /// `spec.bootstrap.recovery.from.connectionSecretRef`.
+    pub source_server_secret: Option<String>,
     /// Which copy a new replica is built from.
     pub replica_source: ReplicaSource,
     /// Where the first data directory comes from.

@@ -1,15 +1,18 @@
 //! `spec.bootstrap.recovery.target.standby` and `spec.retired`: the two ends of a move to another region.
 
+use kube::ResourceExt;
 use pgherd_core::{
-    agent_api::{Demand, StandbyConfig},
+    agent_api::{Demand, SourceServerConfig, StandbyConfig, paths},
     postgres::time::parse_time,
 };
 use pgherd_crds::{
     PostgresCluster,
+    names::keys,
     v1alpha1::postgres_cluster::{Promote, ScriptRun},
 };
 
 use super::Problems;
+use crate::declared_roles::list_generated_passwords;
 
 const RECOVERY: &str = "spec.bootstrap.recovery";
 const FIELD: &str = "spec.bootstrap.recovery.target.standby";
@@ -48,7 +51,23 @@ pub(super) fn validate_standby(cluster: &PostgresCluster, problems: &mut Problem
         problems.add("spec.scripts", message);
     }
     let promote = spec.standby()?.promote.as_ref().and_then(|promote| validate_promote(promote, problems));
-    Some(StandbyConfig { promote })
+    let server = spec.source_server_secret().map(|_| SourceServerConfig {
+        secret_dir: paths::SOURCE_SERVER.to_owned(),
+        accepted_sort_order: cluster.annotations().get(keys::ACCEPT_SORT_ORDER).map(|value| value.trim().to_owned()),
+        generated_passwords: list_generated_passwords(spec),
+    });
+    match (&promote, &server) {
+        (Some(Demand::Handover(_)), Some(_)) => {
+            problems
+                .add(format!("{FIELD}.promote.handover"), "is for the standby of an archive: set controlData instead");
+        }
+        (Some(Demand::Shutdown(_)), None) => {
+            problems
+                .add(format!("{FIELD}.promote.controlData"), "needs from.connectionSecretRef: set handover instead");
+        }
+        _ => {}
+    }
+    Some(StandbyConfig { promote, server })
 }
 
 /// The fields that a standby has, and that take effect only after its promotion.
@@ -67,14 +86,19 @@ pub(super) fn list_waiting_fields(cluster: &PostgresCluster) -> Vec<&'static str
 }
 
 fn validate_promote(promote: &Promote, problems: &mut Problems) -> Option<Demand> {
-    match (&promote.reached, &promote.handover) {
-        (Some(time), None) => {
+    match (&promote.reached, &promote.handover, &promote.control_data) {
+        (Some(time), None, None) => {
             let time = parse_time(time).ok_or("must be a time with a zone, such as 2026-11-22T02:00:00Z");
             problems.keep(&format!("{FIELD}.promote.reached"), time).map(Demand::Reached)
         }
-        (None, Some(token)) => problems.keep(&format!("{FIELD}.promote.handover"), token.parse()).map(Demand::Handover),
+        (None, None, Some(text)) => {
+            problems.keep(&format!("{FIELD}.promote.controlData"), text.parse()).map(Demand::Shutdown)
+        }
+        (None, Some(token), None) => {
+            problems.keep(&format!("{FIELD}.promote.handover"), token.parse()).map(Demand::Handover)
+        }
         _ => {
-            problems.add(format!("{FIELD}.promote"), "give exactly one of reached and handover");
+            problems.add(format!("{FIELD}.promote"), "give exactly one of reached, handover and controlData");
             None
         }
     }

@@ -4,3 +4,5 @@
 pub mod choice;
 pub mod demand;
 pub mod following;
+pub mod server;
+pub mod shutdown_proof;

@@ -17,7 +17,9 @@ use crate::{
 const KEY_MODE: i32 = 0o640;
 
 /// The volumes with which a cluster is made from another one's data.
-const RECOVERY: [&str; 3] = [RECOVERY_STORE.credentials.0, RECOVERY_STORE.ca.0, RECOVERY_STORE.identity.0];
+const RECOVERY: [&str; 4] =
+    [SOURCE_SERVER, RECOVERY_STORE.credentials.0, RECOVERY_STORE.ca.0, RECOVERY_STORE.identity.0];
+const SOURCE_SERVER: &str = "source-server";
 
 /// The beginning of the name of a volume with a script that runs in a copy.
 const COPY_SCRIPT: &str = "copy-script-";
@@ -42,6 +44,9 @@ pub fn list_files(cluster: &ValidatedCluster) -> Files {
         if let Some(store) = store {
             files.add_store(mounts, store.secrets());
         }
+    }
+    if let Some(secret) = cluster.source_server_secret.as_ref().filter(|_| cluster.standby.is_some()) {
+        files.add_secret(SOURCE_SERVER, SecretFiles::optional(secret, &["uri", "ca.crt"]), paths::SOURCE_SERVER);
     }
     for script in cluster.scripts.iter().filter(|script| script.is_for_copies() && cluster.recovery_store.is_some()) {
         let (name, folder) = (&script.plan.name, paths::COPY_SCRIPTS);

@@ -1,16 +1,22 @@
 //! The conditions of a standby. It has no primary on purpose, so most of the usual ones would raise a false alarm.
 
-use pgherd_core::agent_api::{Bootstrap, TroubleKind};
+use pgherd_core::agent_api::{Bootstrap, FollowerStatus, TroubleKind};
 use pgherd_crds::{
     Reason,
     v1alpha1::{
-        conditions::{ARCHIVING, BACKUP_HEALTHY, INSTANCES_CURRENT, PRIMARY_AVAILABLE, READY, REPLICAS_READY, STANDBY},
+        conditions::{
+            ARCHIVING, BACKUP_HEALTHY, INSTANCES_CURRENT, PRIMARY_AVAILABLE, READY, READY_TO_TAKE_OVER, REPLICAS_READY,
+            STANDBY,
+        },
         postgres_cluster::{MemberStatus, StandbyPhase, UpdateStrategy},
     },
 };
 
 use super::{Draft, StatusInput, Why, parameters::name_refused, ready::find_pod_problem, why};
 use crate::postgres_cluster::observe::outdated::is_outdated_follower;
+
+/// After the source has stopped, clients wait until this WAL is replayed.
+const MAX_READY_LAG: u64 = 128 << 20;
 
 /// The conditions that take the place of the usual ones of their types.
 pub(super) fn build_replacements(input: &StatusInput<'_>, members: &[MemberStatus]) -> Vec<Draft> {
@@ -92,7 +98,7 @@ pub(super) fn standby(input: &StatusInput<'_>) -> Draft {
             let store = &from.cluster.store;
             format!("it follows the archive of {} in {}", from.cluster.cluster, store.url(&store.prefix))
         }
-        Bootstrap::Initdb | Bootstrap::Import { .. } => "it follows the archive of its source".to_owned(),
+        Bootstrap::Initdb | Bootstrap::Import { .. } => "it streams from its source".to_owned(),
     };
     if !input.cluster.awaits_promotion.is_empty() {
         message.push_str(&format!(
@@ -103,9 +109,45 @@ pub(super) fn standby(input: &StatusInput<'_>) -> Draft {
     Draft::new(STANDBY, "True", Reason::Following, message)
 }
 
+/// Only for the standby of a running server. The condition `Standby` reports the troubles of the following.
+pub(super) fn ready_to_take_over(input: &StatusInput<'_>) -> Option<Draft> {
+    input.cluster.source_server_secret.as_ref()?;
+    let followers = || input.observed.pods.iter().filter_map(|pod| pod.status()?.follower.as_ref());
+    if let Some(found) =
+        followers().filter_map(|follower| follower.readiness.as_ref()).find(|found| !found.obstacles.is_empty())
+    {
+        return Some(Draft::new(
+            READY_TO_TAKE_OVER,
+            "False",
+            Reason::TakeOverBlocked,
+            found.obstacles.join(". Also, "),
+        ));
+    }
+    let is_ready = |follower: &&FollowerStatus| {
+        let lag = follower.source_lsn.zip(follower.reached).map(|(end, reached)| end.bytes_since(reached.lsn));
+        follower.readiness.is_some() && follower.trouble.is_none() && lag.is_some_and(|lag| lag <= MAX_READY_LAG)
+    };
+    let (ready, wanted) = (followers().filter(is_ready).count().min(input.ready_instances()), input.cluster.instances);
+    Some(if ready < wanted as usize {
+        let message =
+            format!("{ready} of {wanted} instances have caught up with the source and have checked their data");
+        Draft::new(READY_TO_TAKE_OVER, "Unknown", Reason::Waiting, message)
+    } else {
+        Draft::new(
+            READY_TO_TAKE_OVER,
+            "True",
+            Reason::ReadyToTakeOver,
+            "read status.standby.differences before you stop the source",
+        )
+    })
+}
+
 fn name_trouble(kind: TroubleKind) -> Reason {
     match kind {
         TroubleKind::ArchiveUnreadable => Reason::SourceUnreadable,
+        TroubleKind::ServerUnusable => Reason::SourceUnusable,
+        TroubleKind::ServerUnreachable => Reason::SourceUnreachable,
+        TroubleKind::CopyNeeded => Reason::CopyNeeded,
         TroubleKind::CopyFailing => Reason::CopyFailing,
         TroubleKind::WalMissing => Reason::SourceWalMissing,
         TroubleKind::SourceReplaced => Reason::SourceReplaced,

@@ -2,9 +2,12 @@
 
 mod revival;
 
-use pgherd_core::agent_api::{ReplicaLag, Trouble, TroubleKind};
+use pgherd_core::{
+    agent_api::{Readiness, ReplicaLag, Trouble, TroubleKind},
+    postgres::lsn::Lsn,
+};
 use pgherd_crds::v1alpha1::{
-    conditions::{BACKUP_HEALTHY, READY, STANDBY},
+    conditions::{BACKUP_HEALTHY, READY, READY_TO_TAKE_OVER, STANDBY},
     postgres_cluster::StandbyPhase,
 };
 
@@ -87,4 +90,24 @@ fn an_instance_that_has_replayed_all_that_it_has_fetched_claims_no_lag() {
         round.observed.pods[0].answer.as_mut().unwrap().health.lag = Some(ReplicaLag { ms, ..ReplicaLag::default() });
         assert_eq!(round.status().members[0].lag_seconds, shown);
     }
+}
+
+#[test]
+fn a_standby_of_a_server_is_ready_to_take_over_only_when_it_is_checked_close_and_without_obstacles() {
+    let spec = "{instances: 1, storage: {size: 1Gi}, bootstrap: {recovery: {from: {connectionSecretRef: {name: old}}, target: {standby: {}}}}}";
+    let with = |obstacles: Vec<String>| Some(Readiness { obstacles, differences: Vec::new() });
+    for (readiness, source_lsn, expected) in [
+        (with(Vec::new()), 5, "ReadyToTakeOver"),
+        (with(Vec::new()), 1 << 30, "Waiting"),
+        (None, 5, "Waiting"),
+        (with(vec!["the sort order differs".into()]), 5, "TakeOverBlocked"),
+    ] {
+        let mut instance = follower(0, 5);
+        let own = instance.follower.as_mut().unwrap();
+        (own.readiness, own.source_lsn) = (readiness, Some(Lsn(source_lsn)));
+        let round =
+            Round::new(spec, observed(at(1), &Register::default(), "v", vec![pod(0, Some("replica"), Some(instance))]));
+        assert_eq!(word(&round.status(), READY_TO_TAKE_OVER).1, expected);
+    }
+    assert!(following("{}", &Register::default()).status().condition(READY_TO_TAKE_OVER).is_none());
 }
