@@ -186,8 +186,10 @@ pub(crate) enum Verb {
     /// Compare the tables on both servers of a migration
     #[command(after_help = "Example:\n  kubectl pgherd compare shop17")]
     Compare(Named),
-    /// Promote a standby cluster, after a disaster or in a regional switchover
-    #[command(after_help = "Example:\n  kubectl pgherd take-over shop --from-context south")]
+    /// Promote a standby cluster, after a disaster or in a planned move
+    #[command(
+        after_help = "Examples:\n  kubectl pgherd take-over shop --from-context south\n  kubectl pgherd take-over shop --control-data control.txt"
+    )]
     TakeOver(TakeOver),
     /// Install tab completion beside this program
     #[command(after_help = "Example:\n  kubectl pgherd completion")]
@@ -265,6 +267,9 @@ pub(crate) struct TakeOver {
     /// After a disaster: the time that the standby must have reached [default: the time that it shows]
     #[arg(long, value_name = "TIME", conflicts_with_all = ["handover", "from_context", "from_namespace"])]
     pub reached: Option<String>,
+    /// A move from a running server: the output of pg_controldata for the stopped source, or - for standard input
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["reached", "handover", "from_context", "from_namespace"])]
+    pub control_data: Option<PathBuf>,
     /// A regional switchover: the token in status.handover of a source that is retired already
     #[arg(long, value_name = "TOKEN", conflicts_with_all = ["from_context", "from_namespace"])]
     pub handover: Option<String>,

@@ -34,6 +34,7 @@ pub(crate) enum Request {
 pub(crate) enum Demand {
     Reached(Timestamp),
     Handover(String),
+    ControlData(String),
 }
 
 impl Demand {
@@ -43,6 +44,7 @@ impl Demand {
         match self {
             Self::Reached(time) => promote.time("reached") == Some(*time),
             Self::Handover(token) => promote.text("handover") == token,
+            Self::ControlData(text) => promote.text("controlData") == text,
         }
     }
 }
@@ -93,14 +95,14 @@ impl Request {
 
     /// As a merge patch.
     pub(crate) fn build_patch(&self, cluster: &Value) -> Value {
+        // A merge would keep the fields of an earlier request.
+        let cleared = |path: &str| -> Value {
+            let fields = cluster.at(path).as_object().into_iter().flatten();
+            fields.map(|(name, _)| (name.clone(), Value::Null)).collect()
+        };
         match self {
             Self::Annotation { key, value } => json!({"metadata": {"annotations": {*key: value}}}),
             Self::Restore { id, goal } => {
-                // A merge would keep the backup, timeline and target of an earlier restore.
-                let cleared = |path: &str| -> Value {
-                    let fields = cluster.at(path).as_object().into_iter().flatten();
-                    fields.map(|(name, _)| (name.clone(), Value::Null)).collect()
-                };
                 let mut restore = cleared("spec.restore");
                 restore["id"] = json!(id);
                 if goal.time.is_some() || goal.position.is_some() {
@@ -111,14 +113,13 @@ impl Request {
             }
             Self::Retire { .. } => json!({"spec": {"retired": true, "instances": 0}}),
             Self::Promote(demand) => {
-                let (key, value, other) = match demand {
-                    Demand::Reached(time) => ("reached", time.to_string(), "handover"),
-                    Demand::Handover(token) => ("handover", token.clone(), "reached"),
+                let (key, value) = match demand {
+                    Demand::Reached(time) => ("reached", time.to_string()),
+                    Demand::Handover(token) => ("handover", token.clone()),
+                    Demand::ControlData(text) => ("controlData", text.clone()),
                 };
-                let mut promote = json!({key: value});
-                if cluster.at(PROMOTE).get(other).is_some() {
-                    promote[other] = Value::Null;
-                }
+                let mut promote = cleared(PROMOTE);
+                promote[key] = json!(value);
                 patch_promote(&promote)
             }
         }
@@ -136,7 +137,7 @@ impl Request {
             Self::Promote(demand) => {
                 let stall = cluster.condition(STALLED, "True").and_then(|stall| Reason::parse(stall.text("reason")));
                 // A token stays unless it is refused: its source has stopped, and clients wait for this promotion.
-                let may_go = matches!(demand, Demand::Reached(_))
+                let may_go = !matches!(demand, Demand::Handover(_))
                     || matches!(stall, Some(Reason::PromotionRefused | Reason::InvalidSpec));
                 may_go && demand.is_set(cluster) && cluster.text("status.standby.phase") == "Following"
             }

@@ -1,12 +1,15 @@
 //! The screen of `status`: the verdict first, and short enough for a phone.
 
 use jiff::Zoned;
-use pgherd_crds::{Reason, v1alpha1::conditions::ARCHIVING};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::conditions::{ARCHIVING, READY_TO_TAKE_OVER},
+};
 use serde_json::Value;
 
 use super::{
     failovers,
-    layout::{abridge, wrap},
+    layout::{abridge, size, wrap},
     members,
     style::{Style, mark},
 };
@@ -32,6 +35,8 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
         ("PostgreSQL", describe_server(cluster)),
         ("last backup", describe_last_backup(cluster, &style.now)),
         ("reached", describe_progress(cluster, &style.now).filter(|_| is_standby(cluster))),
+        ("lag", cluster.number("status.standby.lagBytes").map(|bytes| format!("{} of WAL", size(bytes)))),
+        ("take-over", describe_readiness(cluster)),
         ("restorable", describe_window(cluster, style).filter(|_| !is_standby(cluster))),
         ("mirror", describe_mirror(cluster, style)),
         ("failover", failovers::summarise(cluster, style)),
@@ -85,6 +90,13 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
 pub(crate) fn describe_progress(cluster: &Value, now: &Zoned) -> Option<String> {
     let reached = cluster.time("status.standby.reachedTime")?;
     Some(format!("all commits up to {} ({} ago)", time::second(reached, now), time::span(time::age(reached, now))))
+}
+
+/// An obstacle is shown as a trouble instead.
+fn describe_readiness(cluster: &Value) -> Option<String> {
+    let describe =
+        |status, word| Some(format!("{word}: {}", cluster.condition(READY_TO_TAKE_OVER, status)?.text("message")));
+    describe("True", "ready").or_else(|| describe("Unknown", "not yet"))
 }
 
 fn describe_server(cluster: &Value) -> Option<String> {

@@ -1,6 +1,7 @@
 //! `take-over`: promotes a standby. In a planned move it first retires the source, and carries the token.
 
 mod checks;
+mod control_data;
 mod losses;
 mod progress;
 mod proof;
@@ -10,6 +11,7 @@ use serde_json::{Value, json};
 
 use self::{
     checks::{check_pair, check_standby, describe_reached, find_reached},
+    control_data::{follows_server, read_demand},
     losses::{UNKNOWN_LOSSES, observe_losses},
     progress::{judge_promotion, judge_retirement},
     proof::prove_replay,
@@ -32,6 +34,9 @@ pub(crate) async fn run(session: &Session, call: &TakeOver) -> Result<i32> {
     let standby = session.api.get(CLUSTERS, &change.name).await?;
     check_standby(&standby)?;
     let demand = match (&call.handover, &call.reached) {
+        (_, None) if call.control_data.is_some() || follows_server(&standby) => {
+            read_demand(&standby, call.control_data.as_deref())?
+        }
         (Some(token), _) => Demand::Handover(token.trim().to_owned()),
         (None, Some(text)) => Demand::Reached(time::parse_moment("--reached", "", text, &now)?),
         (None, None) if call.from_context.is_some() || call.from_namespace.is_some() => {
@@ -156,6 +161,13 @@ async fn confirm_promotion(session: &Session, change: &Change, standby: &Value, 
     refuse_if_managed(session, standby, &Request::Promote(demand.clone()))?;
     session.api.require("patch", CLUSTERS, &change.name).await?;
     let effect = match demand {
+        Demand::Reached(_) if follows_server(standby) => {
+            "It takes writes without any check, and later commits of the source can be LOST. This does NOT stop the source: make sure that \
+             no client writes to it. For a move without loss, use --control-data."
+        }
+        Demand::ControlData(_) => {
+            "It takes writes once it has proved that it has every commit. The source must NOT start as a primary again."
+        }
         Demand::Reached(_) => {
             "It takes writes, and later commits of the source can be LOST. This does NOT stop the source: make sure that no client \
              writes to it. For a move without loss, add --from-context."

@@ -1,0 +1,38 @@
+//! The demand for the standby of a running server. Only the user can stop that server, so the user brings the evidence.
+
+use std::path::Path;
+
+use pgherd_core::postgres::shutdown::Shutdown;
+use serde_json::Value;
+
+use crate::{
+    error::{Error, Result},
+    json::Fields,
+    request::Demand,
+    verbs::files::read_text,
+};
+
+pub(super) fn follows_server(standby: &Value) -> bool {
+    standby.given("spec.bootstrap.recovery.from.connectionSecretRef.name").is_some()
+}
+
+/// Without a file, nothing is promoted: the source probably still takes writes.
+pub(super) fn read_demand(standby: &Value, file: Option<&Path>) -> Result<Demand> {
+    let name = standby.name();
+    if !follows_server(standby) {
+        return Err(Error::WrongCall(format!(
+            "{name} follows an archive. Use --from-context or --handover instead of --control-data."
+        )));
+    }
+    let Some(file) = file else {
+        return Err(Error::WrongCall(format!(
+            "{name} follows a running server. Stop that server, and give the output of its pg_controldata with --control-data. If the server \
+             is lost, accept the loss of its last commits with --reached {}.",
+            standby.text("status.standby.reachedTime")
+        )));
+    };
+    let text = read_text(file).map_err(|error| Error::Io(format!("read {}", file.display()), error))?;
+    let stop: Shutdown =
+        text.parse().map_err(|why| Error::Refused(format!("--control-data proves no clean stop, because {why}.")))?;
+    Ok(Demand::ControlData(stop.render()))
+}
