@@ -152,6 +152,8 @@ reasons! {
     TakeOverBlocked => NeedsYou, "something would break if the standby took over from its source",
         "correct what the message names, on the source or in the manifest: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#3-check-what-would-break";
     ReadyToTakeOver => Fine, "the standby follows its source, and has found no obstacle to its promotion", "", "move-by-streaming.md#4-take-over";
+    ForeignVoter => NeedsYou, "a client has streamed WAL with the name or the slot of an instance, and pgherd has disconnected it",
+        "give that client its own `application_name` and slot, or remove `spec.outsideReplica`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#the-way-back";
     PromotionPending => Passing, "the standby does not have what `promote` demands yet",
         "wait, or change `promote` as the message says: `kubectl edit pgc CLUSTER`", "standby.md#after-a-disaster";
     PromotionRefused => NeedsYou, "the token or the control data in `promote` does not prove that the source has stopped there",

@@ -86,3 +86,5 @@ pub const SOLE_WRITER: &str = "SoleWriter";
 pub const RESTORED_ON_CREATE: &str = "RestoredOnCreate";
 /// The present history has every commit that the archive or an instance has shown. Only there while it is False.
 pub const HISTORY_COMPLETE: &str = "HistoryComplete";
+/// No client has connected with the name or the slot of an instance in the last ten minutes. Only there while it is False.
+pub const VOTERS_GENUINE: &str = "VotersGenuine";

@@ -44,7 +44,9 @@ pub use self::{
     platform::{DisruptionBudget, JobSettings, RunAs},
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
-    postgresql::{CacheWarming, ExtensionImage, HbaMethod, HbaRule, MemoryGuard, Postgresql, Tls, TlsMode},
+    postgresql::{
+        CacheWarming, ExtensionImage, HbaMethod, HbaRule, MemoryGuard, OutsideReplica, Postgresql, Tls, TlsMode,
+    },
     scripts::{Script, ScriptRun, ScriptStatus},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     standby::{Promote, Standby, StandbyStatus},
@@ -215,6 +217,10 @@ pub struct PostgresClusterSpec {
     /// version, with only a short pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Migration>,
+    /// Admits a physical replica from outside the cluster, such as the server that the data came from. No commit waits for it, and it is
+    /// never promoted. Default: only the cluster's own instances replicate physically.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outside_replica: Option<OutsideReplica>,
     /// Restores this cluster in place, from its own backups. Everything after the target is discarded. Each id is
     /// carried out once. An id that is set when the cluster is created is ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -133,6 +133,19 @@ pub struct HbaRule {
     pub method: HbaMethod,
 }
 
+/// The login of a physical replica outside the cluster. It needs TLS and its password.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct OutsideReplica {
+    /// A role with the right `REPLICATION`, which can read all data. It must exist already, or be declared in `roles`.
+    #[schemars(length(min = 1, max = 63))]
+    pub role: String,
+    /// The addresses from which it may connect, as a CIDR such as 10.0.0.0/8. Default: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 60))]
+    pub address: Option<String>,
+}
+
 /// Authentication methods that are safe over a network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum HbaMethod {

@@ -108,6 +108,10 @@ pub struct PostgresClusterStatus {
     /// The token of a retired cluster, for `promote.handover` of its standby. It is not a secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<String>,
+    /// With `outsideReplica` and no instances: the WAL position of the checkpoint with which the last primary has stopped cleanly. A
+    /// replica that has replayed this record has every commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shutdown_checkpoint: Option<String>,
     /// The last restore in place that was asked for, and what became of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,

@@ -438,6 +438,7 @@ impl LocalSession for Session {
                 standbys: list_standbys(process),
                 slots: data.slots.clone().into_iter().collect(),
                 stale_slots: Vec::new(),
+                foreign_senders: Vec::new(),
                 logical_slots: None,
                 access: Default::default(),
                 replies: Vec::new(),

@@ -40,7 +40,7 @@ pub(crate) mod requirement;
 pub mod reserved;
 mod reset;
 pub mod roles;
-pub(crate) mod senders;
+pub mod senders;
 pub(crate) mod session;
 pub(crate) mod shutdown_record;
 pub(crate) mod slot_files;

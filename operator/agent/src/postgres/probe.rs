@@ -15,6 +15,7 @@ use tokio_postgres::{Row, Statement};
 use super::{
     commit_wait::{Checkpointer, CommitWait},
     own_access::{OWN_ACCESS, OwnAccess},
+    senders::{FOREIGN_SENDERS, ForeignSender},
     sql::{Session, SqlError},
 };
 use crate::base::clock::Boottime;
@@ -103,6 +104,7 @@ pub struct Sample {
     pub logical_slots: Option<BTreeMap<String, SlotState>>,
     /// On a primary: one for each connected replica.
     pub replies: Vec<Reply>,
+    pub foreign_senders: Vec<ForeignSender>,
 }
 
 /// What the startup process waits for between two tries to get WAL. Before it does it has stopped the receiver and seen it end.
@@ -161,8 +163,10 @@ pub(super) async fn observe_sample(
     commit_wait: &CommitWait,
 ) -> Result<Sample, SqlError> {
     let at = Boottime::now();
-    let answers = session.query_all(&[STATE, RECEIVER, STANDBYS, SLOTS, LOGICAL_SLOTS, OWN_ACCESS], prepared).await?;
-    let [state, receiver, standbys, slots, logical_slots, access] = answers.as_slice() else {
+    let answers = session
+        .query_all(&[STATE, RECEIVER, STANDBYS, SLOTS, LOGICAL_SLOTS, OWN_ACCESS, FOREIGN_SENDERS], prepared)
+        .await?;
+    let [state, receiver, standbys, slots, logical_slots, access, foreign] = answers.as_slice() else {
         return Err(SqlError::Timeout);
     };
     let access = OwnAccess::read(access.first().ok_or(SqlError::Timeout)?)?;
@@ -211,6 +215,7 @@ pub(super) async fn observe_sample(
         stale_slots,
         logical_slots: Some(logical_slots.iter().filter_map(|row| read_logical_slot(row, in_recovery)).collect()),
         replies,
+        foreign_senders: foreign.iter().map(ForeignSender::read).collect(),
     })
 }
 

@@ -70,6 +70,8 @@ pub enum StopMode {
     Fast,
     /// As `Fast`, but logical consumers get time to confirm all WAL. Otherwise pg_upgrade refuses their slots.
     BeforeUpgrade,
+    /// As `Fast`, but a replica outside the cluster gets time to receive the last WAL. No instance may be left to send it later.
+    ForOutsideReplica,
     /// SIGQUIT, then SIGKILL after a second: as if the machine had lost power.
     Immediate,
 }
@@ -260,11 +262,12 @@ impl Process {
         let mut gone = false;
         if mode != StopMode::Immediate {
             let backups = senders::observe_backups(&self.layout).await;
+            let outside = senders::observe_outside_replicas(&self.layout, mode).await;
             let (is_before_upgrade, note_wait) = (mode == StopMode::BeforeUpgrade, || self.meter().note_wait());
             send(Some(child), Signal::SIGINT);
             gone = tokio::select! {
                 _ = child.wait() => true,
-                () = senders::keep_ending(&self.layout.pgdata, &backups, is_before_upgrade, note_wait) => false,
+                () = senders::keep_ending(&self.layout, &backups, &outside, is_before_upgrade, note_wait) => false,
                 () = await_stall(time_limit, || self.activity().advances(WorkKind::Stop)) => {
                     tracing::warn!(?time_limit, "the clean stop of PostgreSQL does not advance; stopping it at once");
                     false
@@ -346,10 +349,20 @@ async fn await_last_write(layout: &Layout) {
     }
 }
 
-/// `state` of pg_control, which follows its identifier and two versions, is `DB_SHUTDOWNED`.
+/// `DB_SHUTDOWNED`.
 fn is_shut_down(layout: &Layout) -> bool {
+    has_state(layout, 1)
+}
+
+/// `DB_SHUTDOWNING`.
+pub(super) fn writes_shutdown_checkpoint(layout: &Layout) -> bool {
+    has_state(layout, 3)
+}
+
+/// `state` of pg_control follows its identifier and two versions.
+fn has_state(layout: &Layout, number: u32) -> bool {
     let control = fs::read(layout.pgdata.join("global/pg_control")).unwrap_or_default();
-    control.get(16..20).is_some_and(|state| state == 1_u32.to_ne_bytes())
+    control.get(16..20).is_some_and(|state| state == number.to_ne_bytes())
 }
 
 fn send(child: Option<&Child>, signal: Signal) {

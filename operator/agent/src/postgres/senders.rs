@@ -1,7 +1,7 @@
 //! Ends the WAL senders that would hold up a clean stop. PostgreSQL waits for each sender until its client has confirmed all WAL, but only
 //! the replicas need that. A consumer gets the rest from its slot when it connects again, and a backup fails at a stop anyway.
 //!
-//! A sender is ended only if it is known to serve no replica, because a replica that misses the end of the WAL could lose commits.
+//! A sender is ended only if it is known to serve no instance, because a replica that misses the end of the WAL could lose commits.
 
 use std::{fs::File, io::Write, path::Path, time::Duration};
 
@@ -13,8 +13,10 @@ use pgherd_core::{
     agent_api::REPLICATION_ROLE, cluster::quorum::parse_receiver_name, postgres::conf::REPLICA_TIMEOUT_SECONDS,
 };
 use tokio::time::{Instant, sleep, timeout};
+use tokio_postgres::Row;
 
 use super::{
+    process::{StopMode, writes_shutdown_checkpoint},
     sql::{Session, SqlError},
     stray,
 };
@@ -24,6 +26,9 @@ use crate::base::{file_work, layout::Layout};
 const GRACE: Duration = Duration::from_millis(500);
 /// Before a major upgrade, consumers get this long. Debezium confirms once a minute.
 const GRACE_BEFORE_UPGRADE: Duration = Duration::from_secs(70);
+/// If the stop waits for an outside replica, that replica gets this long. A failover may be waiting too. The time begins again
+/// after a long shutdown checkpoint. It also runs before that checkpoint, which a sender with a full socket holds up.
+const GRACE_FOR_OUTSIDE_REPLICA: Duration = Duration::from_secs(5);
 /// A sender whose socket is full blocks while it sends its last error, and needs a second signal.
 const SIGNAL_EVERY: Duration = Duration::from_millis(100);
 /// The stop begins without the list of backups if PostgreSQL does not answer within this time.
@@ -32,6 +37,48 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Backups and copies use pgherd's role, as replicas do. They hold no permanent slot, and their names differ.
 const WITHOUT_SLOT: &str = "SELECT pid, application_name FROM pg_stat_replication WHERE usename = $1::text AND NOT EXISTS \
     (SELECT FROM pg_replication_slots WHERE active_pid = pid AND NOT temporary)";
+
+/// The query for [`ForeignSender::read`]. A physical sender has no database.
+pub(super) const FOREIGN_SENDERS: &str = "SELECT pid, usename::text, coalesce(host(client_addr), 'this pod'), \
+    EXISTS (SELECT FROM pg_stat_get_activity(sender.pid) WHERE datid IS NULL), \
+    sync_priority > 0 OR EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'physical' \
+        AND NOT temporary AND starts_with(slot_name, 'pgherd_')) \
+    FROM pg_stat_replication sender WHERE usename <> 'pgherd_replication'";
+
+/// A WAL sender whose client is none of pgherd's.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ForeignSender {
+    pub pid: i32,
+    pub role: String,
+    pub address: String,
+    pub is_physical: bool,
+    /// It has the name of a voter, or uses the slot of an instance.
+    pub poses_as_instance: bool,
+}
+
+impl ForeignSender {
+    pub(super) fn read(row: &Row) -> Self {
+        let poses_as_instance = row.get::<_, Option<bool>>(4) == Some(true);
+        Self { pid: row.get(0), role: row.get(1), address: row.get(2), is_physical: row.get(3), poses_as_instance }
+    }
+}
+
+/// The senders of replicas outside the cluster, if this stop waits for them. Call this before the stop.
+pub(super) async fn observe_outside_replicas(layout: &Layout, mode: StopMode) -> Vec<Pid> {
+    if mode != StopMode::ForOutsideReplica {
+        return Vec::new();
+    }
+    let ask = async { Session::connect_own(layout, "postgres", ASK_TIMEOUT).await?.query(FOREIGN_SENDERS, &[]).await };
+    let rows = ask.await.inspect_err(
+        |error| tracing::warn!(%error, "failed to list the outside replicas, so the stop does not wait for them"),
+    );
+    rows.iter()
+        .flatten()
+        .map(ForeignSender::read)
+        .filter(|sender| sender.is_physical)
+        .map(|sender| Pid::from_raw(sender.pid))
+        .collect()
+}
 
 /// The senders of backups and copies. Call this before the stop, because a server that stops admits no session.
 pub(super) async fn observe_backups(layout: &Layout) -> Vec<Pid> {
@@ -55,15 +102,28 @@ pub(super) async fn observe_backups(layout: &Layout) -> Vec<Pid> {
 }
 
 /// Runs beside a clean stop, and never ends. With `is_before_upgrade`, consumers get more time, and `note_wait` is called while they use it.
-pub(super) async fn keep_ending(pgdata: &Path, backups: &[Pid], is_before_upgrade: bool, note_wait: impl Fn()) {
-    let began = Instant::now();
+pub(super) async fn keep_ending(
+    layout: &Layout,
+    backups: &[Pid],
+    outside: &[Pid],
+    is_before_upgrade: bool,
+    note_wait: impl Fn(),
+) {
+    let (pgdata, began, mut waiting_since) = (&layout.pgdata, Instant::now(), Instant::now());
     sleep(GRACE).await;
     loop {
         let Senders { own, mut consumers } = list(pgdata);
-        let is_waiting = is_before_upgrade && !consumers.is_empty() && began.elapsed() < GRACE_BEFORE_UPGRADE;
+        let mut is_waiting = is_before_upgrade && !consumers.is_empty() && began.elapsed() < GRACE_BEFORE_UPGRADE;
         if is_waiting {
             note_wait();
             consumers.clear();
+        }
+        if writes_shutdown_checkpoint(layout) {
+            waiting_since = Instant::now();
+        }
+        if waiting_since.elapsed() < GRACE_FOR_OUTSIDE_REPLICA {
+            is_waiting |= consumers.iter().any(|pid| outside.contains(pid));
+            consumers.retain(|pid| !outside.contains(pid));
         }
         let (backups, replicas): (Vec<Pid>, Vec<Pid>) = own.into_iter().partition(|pid| backups.contains(pid));
         if !is_waiting && consumers.is_empty() && backups.is_empty() {
@@ -107,7 +167,7 @@ async fn bound_replicas(pgdata: &Path, replicas: Vec<Pid>) {
 struct Senders {
     /// Those with pgherd's role, and those whose role can't be read.
     own: Vec<Pid>,
-    /// pg_hba.conf lets other roles replicate only logically.
+    /// Logical consumers, and replicas outside the cluster.
     consumers: Vec<Pid>,
 }
 

@@ -197,6 +197,7 @@ mod tests {
             standbys: Vec::new(),
             slots: Vec::new(),
             stale_slots: Vec::new(),
+            foreign_senders: Vec::new(),
             logical_slots: None,
             access: Default::default(),
             replies: Vec::new(),

@@ -250,7 +250,12 @@ pub async fn shut_down(agent: &Agent) {
         serve_until(agent, began + ROUTES_CHANGE_AFTER_DELETION).await;
     }
     let limit = agent.timeouts.pod_end.saturating_sub(began.elapsed());
-    let control = stop_cleanly(agent, "shutting down", StopMode::Fast, limit).await;
+    let mode = if tenure.is_some() && agent.config().outside_replica.is_some() {
+        StopMode::ForOutsideReplica
+    } else {
+        StopMode::Fast
+    };
+    let control = stop_cleanly(agent, "shutting down", mode, limit).await;
     // A term that this pod was given and has not begun yet is released too, so that the next election knows that the pod was ended.
     let given = agent
         .lease

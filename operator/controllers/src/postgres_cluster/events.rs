@@ -13,7 +13,7 @@ use pgherd_crds::{
             ARCHIVING, BACKUP_HEALTHY, BACKUPS_KEPT, CERTIFICATES_CURRENT, CLEANUP_PROCEEDS, DATA_INTACT,
             FAILOVER_BLOCKED, INSTANCES_CURRENT, MEMORY_SUFFICIENT, POOLER_AVAILABLE, POOLER_SECURE, PRIMARY_AVAILABLE,
             READY, RECOVERY_SKIPPED, REPLICAS_READY, RESTORED_ON_CREATE, SCHEDULES_HEALTHY, SCRIPTS_CURRENT,
-            SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
+            SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY, VOTERS_GENUINE,
         },
         postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
@@ -21,7 +21,8 @@ use pgherd_crds::{
 };
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 17] = [
+const WARNINGS: [(&str, &str, &[Reason]); 18] = [
+    (VOTERS_GENUINE, "Observe", &[Reason::ForeignVoter]),
     (
         STANDBY,
         "Observe",

@@ -12,6 +12,7 @@ mod keep_for;
 mod masking;
 mod monitoring;
 mod network_policy;
+mod outside_replica;
 mod pods;
 mod pooler;
 mod postgresql;
@@ -130,6 +131,7 @@ pub fn validate_cluster(
         kept_claims: references.kept_claims.clone(),
         expires: keep_for::validate_keep_for(spec, &mut problems),
         restore: restore::validate_restore(spec, &mut problems),
+        outside_replica: outside_replica::validate_outside_replica(spec, &parameters, &mut problems),
         parameters,
         hba,
         plain_clients: spec.tls.as_ref().is_some_and(|tls| tls.mode == Some(TlsMode::Optional)),

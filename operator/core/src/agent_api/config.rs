@@ -113,6 +113,16 @@ pub struct HbaEntry {
     pub method: String,
 }
 
+/// The login of a physical replica outside the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplicaLogin {
+    /// The name of one role.
+    pub role: String,
+    /// A CIDR. None admits all addresses.
+    pub address: Option<String>,
+}
+
 /// What an instance has to work with; PostgreSQL's defaults follow from it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -150,6 +160,9 @@ pub struct InstanceConfig {
     /// The user's pg_hba.conf entries, already validated.
     #[serde(default)]
     pub hba: Vec<HbaEntry>,
+    /// `spec.outsideReplica`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outside_replica: Option<ReplicaLogin>,
     /// Clients are let in without TLS as well.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub plain_clients: bool,
@@ -226,8 +239,9 @@ pub struct InstanceConfig {
 impl InstanceConfig {
     /// Which clients pg_hba.conf lets in.
     #[must_use]
-    pub fn admitted(&self) -> Admitted {
+    pub fn admitted(&self) -> Admitted<'_> {
         Admitted {
+            replica: self.outside_replica.as_ref(),
             plain: self.plain_clients,
             superuser: self.superuser_clients,
             pooler: self.has_pooler,
@@ -259,6 +273,7 @@ impl InstanceConfig {
             instances,
             parameters: BTreeMap::new(),
             hba: Vec::new(),
+            outside_replica: None,
             plain_clients: false,
             superuser_clients: false,
             is_memory_unguarded: false,

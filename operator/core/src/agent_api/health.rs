@@ -66,6 +66,9 @@ pub struct Health {
     /// What the memory guard has done last, if that was within the last hour.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_shortage: Option<String>,
+    /// The client that has posed as an instance last, if that was within the last ten minutes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub foreign_voter: Option<String>,
     /// The last time that the agent restored pgherd's own roles and grants.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_repair: Option<Incident>,

@@ -29,7 +29,9 @@ pub use archive::{
     ArchiveBarrier, ArchiveFinding, ArchiveScan, ArchiveStatus, BackupCheck, BackupVerdict, EarlierDatabase,
     EarlyBackup, RestorableWindow, WalSpan, WindowEnd,
 };
-pub use config::{Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaSourcePolicy, Timings};
+pub use config::{
+    Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaLogin, ReplicaSourcePolicy, Timings,
+};
 pub use content::{Defect, VolumeContent};
 pub use digest::HEARTBEAT;
 pub use health::{

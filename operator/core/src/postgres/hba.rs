@@ -12,7 +12,7 @@ use super::{
     quote::quote_hba_field,
     roles::{OWN_ROLES, SUPERUSER},
 };
-use crate::agent_api::{HbaEntry, METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
+use crate::agent_api::{HbaEntry, METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE, ReplicaLogin};
 
 /// Name of the map in pg_ident.conf that lets the instance's operating system user in as a local role.
 pub const IDENT_MAP: &str = "pgherd";
@@ -29,7 +29,9 @@ const KNOWS_EXPRESSIONS: u32 = 16;
 
 /// Which clients are let in besides those with TLS that are no superuser.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Admitted {
+pub struct Admitted<'a> {
+    /// A physical replica from outside, by TLS and its password.
+    pub replica: Option<&'a ReplicaLogin>,
     /// Those without TLS.
     pub plain: bool,
     /// The superuser, by TLS and its password.
@@ -41,14 +43,15 @@ pub struct Admitted {
 }
 
 /// The method for [`CERTIFIED_ROLES`]. A user's CA can be barred from a whole subject, not from a common name, so the whole subject must match.
-fn render_own_method(admitted: Admitted) -> String {
+fn render_own_method(admitted: Admitted<'_>) -> String {
     if admitted.client_ca { format!("cert clientname=DN map={SUBJECT_MAP}") } else { "cert".to_owned() }
 }
 
 /// The local superuser and pgherd's own role: what comes before everything else.
-fn render_own(admitted: Admitted) -> String {
+fn render_own(admitted: Admitted<'_>) -> String {
     let cert = render_own_method(admitted);
     let refused = if admitted.superuser { "hostnossl" } else { "host" };
+    let replica = admitted.replica.map(render_replica).unwrap_or_default();
     format!(
         "# Written by pgherd at every start; changes are lost. Entries of your own go into postgresql.pgHba.\n\
          # TYPE  DATABASE  USER  ADDRESS  METHOD\n\
@@ -56,16 +59,22 @@ fn render_own(admitted: Admitted) -> String {
          hostssl replication {REPLICATION_ROLE} all {cert}\n\
          hostssl postgres {REPLICATION_ROLE} all {cert}\n\
          host all {REPLICATION_ROLE} all reject\n\
-         host replication all all reject\n\
+         {replica}host replication all all reject\n\
          {refused} all {SUPERUSER} all reject\n"
     )
+}
+
+/// In quotes, a name is neither a keyword nor a group.
+fn render_replica(login: &ReplicaLogin) -> String {
+    let address = login.address.as_deref().map_or_else(|| "all".to_owned(), quote_hba_field);
+    format!("hostssl replication {} {address} scram-sha-256\n", quote_hba_field(&login.role))
 }
 
 /// Renders pg_hba.conf of a primary that lets no client in yet: replicas, pg_rewind and the local superuser may come,
 /// everybody else gets an error at once.
 #[must_use]
-pub fn render_closed_hba(admitted: Admitted) -> String {
-    let mut text = render_own(Admitted { superuser: false, ..admitted });
+pub fn render_closed_hba(admitted: Admitted<'_>) -> String {
+    let mut text = render_own(Admitted { superuser: false, replica: None, ..admitted });
     text.push_str(
         "# Clients are let in once enough replicas have what this primary had when it started.\nhost all all all reject\n",
     );
@@ -75,7 +84,7 @@ pub fn render_closed_hba(admitted: Admitted) -> String {
 /// Renders pg_hba.conf with the user's entries (validated before) between pgherd's own and the closing lines, for a server of this
 /// major version. Where plain clients are admitted, whatever lets a client in or keeps it out by TLS does so without, too.
 #[must_use]
-pub fn render_hba(entries: &[HbaEntry], version: u32, admitted: Admitted) -> String {
+pub fn render_hba(entries: &[HbaEntry], version: u32, admitted: Admitted<'_>) -> String {
     let mut text = render_own(admitted);
     if admitted.pooler {
         let cert = render_own_method(admitted);
@@ -87,7 +96,7 @@ pub fn render_hba(entries: &[HbaEntry], version: u32, admitted: Admitted) -> Str
     text
 }
 
-fn render_entry(entry: &HbaEntry, version: u32, admitted: Admitted) -> String {
+fn render_entry(entry: &HbaEntry, version: u32, admitted: Admitted<'_>) -> String {
     let address = if entry.address == "all" { "all".to_owned() } else { quote_hba_field(&entry.address) };
     let (databases, users) = (Names::of(entry, Field::Database).render(version), Names::of(entry, Field::User));
     let line = |kind: &str, users: &str, method: &str| format!("{kind} {databases} {users} {address} {method}\n");

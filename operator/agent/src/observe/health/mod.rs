@@ -6,6 +6,7 @@ mod app_database;
 pub mod checksums;
 mod cleanup;
 mod extension_uses;
+mod foreign_senders;
 pub(crate) mod own_access;
 pub mod own_roles;
 pub mod replay;
@@ -44,6 +45,8 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         own_roles::keep_repairing(&agent),
         keep_reporting_kills(&agent),
         silent_replicas::keep_disconnecting(&agent),
+        foreign_senders::keep_ending(&agent),
+        foreign_senders::keep_room(&agent),
         slot_copies::keep_refreshing(&agent),
         slow_resets::keep_reporting(&agent),
         tablespaces::keep_reporting(&agent),

@@ -103,6 +103,7 @@ impl LockoutWatch {
             standbys: Vec::new(),
             slots: Vec::new(),
             stale_slots: Vec::new(),
+            foreign_senders: Vec::new(),
             logical_slots: None,
             replies: Vec::new(),
         })

@@ -32,6 +32,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         instances,
         parameters: cluster.parameters.clone(),
         hba: cluster.hba.clone(),
+        outside_replica: cluster.outside_replica.clone(),
         has_client_ca: cluster.client_ca_secret.is_some(),
         plain_clients: cluster.plain_clients,
         superuser_clients: cluster.superuser_clients,

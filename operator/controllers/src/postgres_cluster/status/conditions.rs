@@ -8,6 +8,7 @@ mod cleanup;
 mod collations;
 mod current;
 mod damage;
+mod foreign_voters;
 mod kept_backups;
 mod lost_commits;
 mod memory;
@@ -175,6 +176,7 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         volumes_have_room(input),
         cleanup::cleanup_proceeds(input),
         memory::memory_sufficient(input),
+        foreign_voters::voters_genuine(input),
         slots_survive(input),
         kept_backups::backups_kept(input),
         collations_current(input),

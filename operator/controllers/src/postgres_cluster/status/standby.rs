@@ -1,4 +1,4 @@
-//! `status.standby` and `status.handover`.
+//! `status.standby`, `status.handover` and `status.shutdownCheckpoint`.
 
 use jiff::Timestamp;
 use pgherd_core::agent_api::Reached;
@@ -63,4 +63,14 @@ fn is_recent(known: &StandbyStatus, now: Timestamp) -> bool {
 
 pub(super) fn build_handover(input: &StatusInput<'_>) -> Option<String> {
     find_token(input.cluster, input.observed)
+}
+
+/// Shown only while no instance is asked for, and if nobody has served since that stop.
+pub(super) fn build_shutdown_checkpoint(input: &StatusInput<'_>) -> Option<String> {
+    input.cluster.outside_replica.as_ref().filter(|_| input.cluster.instances == 0)?;
+    let lease = &input.observed.register.as_ref()?.view;
+    let mark = lease.register.known_mark(lease.position.mark);
+    // An instance that was elected just before the hibernation could still begin to serve.
+    let is_last = mark.term == lease.register.term || input.observed.pods.is_empty();
+    mark.flushed.filter(|_| mark.is_final && is_last).map(|end| end.lsn.to_string())
 }

@@ -7,7 +7,7 @@ use k8s_openapi::{
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
 };
 use pgherd_core::{
-    agent_api::{Bootstrap, HbaEntry, InitdbOptions, InstanceSize, ResumeConfig, StandbyConfig, Timings},
+    agent_api::{Bootstrap, HbaEntry, InitdbOptions, InstanceSize, ReplicaLogin, ResumeConfig, StandbyConfig, Timings},
     backup::{cloud::Cloud, record::StoreConfig},
     cluster::restore::RestoreRequest,
     quantity::parse_bytes,
@@ -96,6 +96,7 @@ pub struct ValidatedCluster {
     pub parameters: BTreeMap<String, String>,
     /// pg_hba.conf entries.
     pub hba: Vec<HbaEntry>,
+    pub outside_replica: Option<ReplicaLogin>,
     /// `spec.tls.mode` is `Optional`.
     pub plain_clients: bool,
     pub memory_guard: MemoryGuard,

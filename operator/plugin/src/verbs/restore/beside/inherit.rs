@@ -37,6 +37,7 @@ const RULES: &[(&str, Rule)] = &[
     ("monitoring", Rule::LeftOut),
     ("networkPolicy", Rule::Copied),
     ("nodeSelector", Rule::Copied),
+    ("outsideReplica", Rule::LeftOut),
     ("pooler", Rule::LeftOut),
     ("postgresql", Rule::Copied),
     ("priorityClassName", Rule::Copied),
