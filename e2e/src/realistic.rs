@@ -29,12 +29,28 @@ impl Fixture {
     /// # Errors
     /// The differences.
     pub async fn check(&self, namespace: &str, pod: &str) -> Result<()> {
-        let differences = self.0.compare(&Contents::read(&reach(namespace, pod), SKIPPED).await?);
-        if differences.is_empty() {
-            Ok(())
-        } else {
-            Err(format!("{pod} differs from the fixture: {differences:#?}").into())
-        }
+        require_equal(&self.0, &Contents::read(&reach(namespace, pod), SKIPPED).await?, pod)
+    }
+
+    /// The same for a pod with another major version.
+    ///
+    /// # Errors
+    /// The differences.
+    pub async fn check_upgraded(&self, namespace: &str, pod: &str) -> Result<()> {
+        require_equal(
+            &self.0.without_spellings(),
+            &Contents::read(&reach(namespace, pod), SKIPPED).await?.without_spellings(),
+            pod,
+        )
+    }
+}
+
+fn require_equal(expected: &Contents, found: &Contents, pod: &str) -> Result<()> {
+    let differences = expected.compare(found);
+    if differences.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("{pod} differs from the fixture: {differences:#?}").into())
     }
 }
 

@@ -12,6 +12,15 @@ use tokio::io::AsyncWriteExt;
 /// These override the settings of a database that would keep a superuser from reading all of it, also on a replica.
 const OPTIONS: &str = r"-c role=none -c statement_timeout=0 -c default_transaction_isolation=read\\ committed";
 
+const SPELLINGS: [(&str, &str); 6] = [
+    ("ALTER SEQUENCE", "ALTER TABLE"),
+    ("ALTER VIEW", "ALTER TABLE"),
+    ("ALTER MATERIALIZED VIEW", "ALTER TABLE"),
+    (" WITH INHERIT TRUE", ""),
+    (", INHERIT TRUE", ""),
+    ("TABLES TO", "TABLES  TO"),
+];
+
 /// Makes the command that runs one of PostgreSQL's client programs against a server.
 pub trait Clients: Fn(&str) -> Command {}
 
@@ -50,6 +59,19 @@ impl Contents {
     pub fn compare(&self, other: &Self) -> Vec<String> {
         let missing = self.0.difference(&other.0).map(|fact| format!("missing in {fact}"));
         missing.chain(other.0.difference(&self.0).map(|fact| format!("unexpected in {fact}"))).collect()
+    }
+
+    /// The same without what each major version of pg_dump spells in its own way. That includes the queries of views.
+    #[must_use]
+    pub fn without_spellings(&self) -> Self {
+        let simplify = |fact: &String| {
+            let head = fact
+                .split_once(" AS\n")
+                .filter(|(head, _)| head.contains(" VIEW "))
+                .map_or(fact.as_str(), |(head, _)| head);
+            SPELLINGS.iter().fold(head.to_owned(), |fact, (new, old)| fact.replace(new, old))
+        };
+        Self(self.0.iter().map(simplify).collect())
     }
 
     fn add(&mut self, place: &str, script: &str) {

@@ -46,7 +46,7 @@ async fn the_fixture_is_upgraded_after_a_refusal_and_a_failure() -> Result<()> {
         let done = wait_phase(&cluster, 17, "Completed").await?;
         claim(done.message.is_none(), || format!("{done:?}"))?;
         cluster.wait_ready(2).await?;
-        fixture.check(namespace, &cluster.primary().await?).await
+        fixture.check_upgraded(namespace, &cluster.primary().await?).await
     })
     .await
 }
