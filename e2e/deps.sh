@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# deps.sh [system|tests|demo] : checks what a build needs on Debian or Ubuntu, and reports all that is missing at once. As root, it
-# installs missing packages instead. `tests` and `demo` add what those need, and `system` checks only the operating system.
+# deps.sh [system|tests|demo|patroni] : checks what a build needs on Debian or Ubuntu, and reports all that is missing at once. As root, it
+# installs missing packages instead. `tests`, `demo` and `patroni` add what those need, and `system` checks only the operating system.
 # The embedded cluster installs its own packages (cluster/build.sh).
 set -euo pipefail
 
@@ -89,7 +89,8 @@ case ${1:-} in
   system) exit 0 ;;
   tests) add_test_packages ;;
   demo) check_demo ;;
-  *) die "usage: deps.sh [system|tests|demo]" ;;
+  patroni) PACKAGES+=(patroni python3-etcd etcd-server) ;;
+  *) die "usage: deps.sh [system|tests|demo|patroni]" ;;
 esac
 check_rust
 check_packages

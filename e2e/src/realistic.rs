@@ -18,8 +18,15 @@ impl Fixture {
     /// # Errors
     /// A statement failed.
     pub async fn load(cluster: &Cluster) -> Result<Self> {
-        let primary = cluster.primary().await?;
-        let server = reach(&cluster.namespace, &primary);
+        Self::load_into(&cluster.namespace, &cluster.primary().await?).await
+    }
+
+    /// The same for any pod with a container `postgres`.
+    ///
+    /// # Errors
+    /// A statement failed.
+    pub async fn load_into(namespace: &str, pod: &str) -> Result<Self> {
+        let server = reach(namespace, pod);
         realistic::load(&server).await?;
         Ok(Self(Contents::read(&server, SKIPPED).await?))
     }

@@ -200,7 +200,7 @@ impl Region {
     }
 }
 
-async fn copy_secret(client: &Client, name: &str, from: &str, to: &str) -> Result<()> {
+pub(crate) async fn copy_secret(client: &Client, name: &str, from: &str, to: &str) -> Result<()> {
     let data = Api::<Secret>::namespaced(client.clone(), from).get(name).await?.data;
     let metadata = kube::core::ObjectMeta { name: Some(name.to_owned()), ..Default::default() };
     Api::namespaced(client.clone(), to)

@@ -4,6 +4,7 @@
 mod create;
 mod failover_required;
 mod lost_commits;
+mod moving_in;
 mod rollout;
 mod runaway;
 mod small_clusters;

@@ -6,6 +6,7 @@ mod following;
 mod idle;
 mod moves;
 mod obstacles;
+mod of_server;
 mod old_manifests;
 mod promotion;
 mod site;

@@ -35,7 +35,7 @@ pub(super) struct Site {
 }
 
 impl Site {
-    async fn new(register: Register, instances: u32) -> Self {
+    pub(super) async fn new(register: Register, instances: u32) -> Self {
         let store = tempfile::tempdir_in("/tmp").unwrap();
         let (minio, mut cluster) =
             (Server::start_minio(store.path()).await, Cluster::new(MemoryRegister::new(register), instances));

@@ -1,0 +1,101 @@
+//! A standby whose source is a running server that pgherd has not made.
+
+mod debian;
+mod guest;
+mod logins;
+mod patroni;
+mod proof;
+mod readiness;
+mod way_back;
+
+use std::{fs, path::Path, time::Duration};
+
+use pgherd_agent::postgres::process::StopMode;
+use pgherd_core::{
+    agent_api::{Demand, Phase, SourceServerConfig, StandbyConfig, TroubleKind},
+    cluster::register::Register,
+    postgres::lsn::Lsn,
+};
+use pgherd_test_kit::postgres::{program, run};
+
+use super::site::{Site, follower};
+use crate::support::{Instance, takeover::wait_for};
+
+const PASSWORD: &str = "it's:a@secret";
+const LOGIN: &str = "mover:it's%3Aa%40secret";
+const SETUP: &str = "CREATE ROLE mover LOGIN REPLICATION PASSWORD 'it''s:a@secret'; CREATE TABLE rows (id int)";
+const INSERT: &str = "INSERT INTO rows SELECT generate_series(1, 10)";
+const COUNT: &str = "SELECT count(*) FROM rows";
+const POSITION: &str = "SELECT pg_current_wal_flush_lsn()";
+
+impl Site {
+    /// A standby of the servers on these ports, which have the certificates in that folder. No instance runs yet.
+    async fn of_servers(ports: &[u16], certificates: &Path, instances: u32) -> Self {
+        let mut site = Self::new(Register::default(), instances).await;
+        let secret_dir = site.cluster.root.path().display().to_string();
+        let server =
+            SourceServerConfig { secret_dir, generated_passwords: vec!["app".to_owned()], accepted_sort_order: None };
+        site.cluster.config.standby = Some(StandbyConfig { promote: None, server: Some(server) });
+        site.set_key("ca.crt", &fs::read_to_string(certificates.join("ca.crt")).unwrap());
+        site.set_ports(ports);
+        site
+    }
+
+    fn set_ports(&self, ports: &[u16]) {
+        let hosts: Vec<String> = ports.iter().map(|port| format!("localhost:{port}")).collect();
+        self.set_key("uri", &format!("\u{feff}postgresql://{LOGIN}@{}\r\n", hosts.join(",")));
+    }
+
+    fn set_key(&self, key: &str, text: &str) {
+        let secret = self.cluster.root.path();
+        fs::write(secret.join("next"), text).unwrap();
+        fs::rename(secret.join("next"), secret.join(key)).unwrap();
+    }
+
+    /// Promotes one of the instances, and returns it.
+    async fn take_over<'a>(&mut self, instances: &[&'a Instance], demand: Demand) -> &'a Instance {
+        self.demand(instances, demand);
+        let primary = instances[self.choose(instances).await];
+        self.record(primary, instances).await;
+        primary
+    }
+}
+
+fn read_control_data(data: &Path) -> String {
+    String::from_utf8(run(program("pg_controldata").arg(data)).stdout).unwrap()
+}
+
+fn demand_stop_of(data: &Path) -> Demand {
+    Demand::Shutdown(read_control_data(data).parse().unwrap())
+}
+
+/// Waits until the instance streams without any trouble, and has replayed up to this position.
+async fn wait_level(instance: &Instance, position: &str) {
+    let position: Lsn = position.parse().unwrap();
+    wait_for(instance, "level", |status| {
+        let own = follower(status);
+        let streams = status.phase == Phase::Replica && status.receiver.as_ref().is_some_and(|it| it.streaming);
+        streams
+            && own.trouble.is_none()
+            && own.source_lsn >= Some(position)
+            && own.reached.is_some_and(|it| it.lsn >= position)
+    })
+    .await;
+}
+
+async fn wait_trouble(instance: &Instance, kind: TroubleKind, words: &str) {
+    let status = wait_for(instance, words, |status| {
+        follower(status).trouble.is_some_and(|it| it.kind == kind && it.message.contains(words))
+    })
+    .await;
+    let shown = format!("{status:?}");
+    assert!(["a@secret", "a%40secret", "wrong-secret"].iter().all(|password| !shown.contains(password)), "{shown}");
+}
+
+/// Ends the agent and its PostgreSQL as a lost node does.
+async fn kill(instance: Instance) {
+    instance.task.abort();
+    instance.agent.server.postgres.kill();
+    assert!(instance.task.await.unwrap_err().is_cancelled());
+    instance.agent.server.postgres.stop(StopMode::Immediate, Duration::ZERO).await;
+}
