@@ -23,6 +23,7 @@
 pub mod backup;
 pub mod backup_schedule;
 pub mod clock;
+pub mod condition;
 pub mod context;
 mod control_loop;
 pub mod crd_check;

@@ -7,7 +7,6 @@
 pub mod agent_api;
 pub mod backup;
 pub mod cluster;
-pub mod conditions;
 pub mod postgres;
 pub mod quantity;
 pub mod stored_time;

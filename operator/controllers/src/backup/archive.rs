@@ -29,6 +29,7 @@ use super::{
     verdict::{build_judged, find_verdict, has_reason, is_open, read_barrier},
 };
 use crate::{
+    condition::Status,
     context::Context,
     kubernetes::agent_client::{AgentAddress, AgentCallError, AgentClient, OperatorIdentity},
     postgres_cluster::tls,
@@ -46,7 +47,10 @@ const ASK_EVERY: Duration = Duration::from_secs(60);
 pub(super) fn is_announced(backup: &Backup) -> bool {
     backup.status.as_ref().filter(|status| status.phase == Some(BackupPhase::Completed)).is_some_and(|status| {
         status.pitr_ready.is_some()
-            || status.conditions.iter().any(|condition| condition.type_ == COMPLETED && condition.status == "True")
+            || status
+                .conditions
+                .iter()
+                .any(|condition| condition.type_ == COMPLETED && condition.status == Status::True)
     })
 }
 

@@ -4,7 +4,6 @@
 pub mod apply;
 pub mod archive;
 pub mod build;
-pub mod conditions;
 pub mod decide;
 #[cfg(test)]
 mod decide_tests;

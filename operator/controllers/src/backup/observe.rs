@@ -18,6 +18,7 @@ use super::{
     error::BackupError,
 };
 use crate::{
+    condition::Status,
     context::Context,
     job::{
         BACKUP,
@@ -93,7 +94,7 @@ pub async fn observe(context: &Context, backup: &Backup, namespace: &str, uid: &
 /// When a backup was complete. The one time that says so is by the clock of a node, which may be ahead, the other by the controller's, which
 /// may have looked later.
 pub(crate) fn find_completed_at(status: &BackupStatus) -> Option<Timestamp> {
-    let completed = |condition: &&Condition| condition.type_ == COMPLETED && condition.status == "True";
+    let completed = |condition: &&Condition| condition.type_ == COMPLETED && condition.status == Status::True;
     let announced = status.conditions.iter().find(completed).map(|condition| &condition.last_transition_time);
     status.completed_at.iter().chain(announced).filter_map(|time| time.parse().ok()).min()
 }

@@ -16,14 +16,10 @@ use pgherd_crds::{
     },
 };
 
-use super::{
-    apply::FIELD_MANAGER,
-    conditions::{NewCondition, build_conditions},
-    decide::Wait,
-    error::BackupError,
-};
+use super::{apply::FIELD_MANAGER, decide::Wait, error::BackupError};
 use crate::{
     clock::render_seconds,
+    condition::{Draft, stamp},
     context::Context,
     grace::is_stalled_by,
     job_api::{
@@ -136,7 +132,7 @@ pub fn build_status(old: &BackupStatus, report: &Report<'_>, generation: Option<
                 status.restorable = Some(false);
                 set_conditions(&mut status, [false, false, true, false], reason, message, now);
             }
-            replace_conditions(&mut status, [NewCondition::new(VERIFIED, false, reason, message)], now);
+            replace_conditions(&mut status, [Draft::new(VERIFIED, false, reason, message)], now);
         }
         Report::Deleting(wait) => {
             let completed = status.phase == Some(BackupPhase::Completed);
@@ -195,7 +191,7 @@ fn set_verified(status: &mut BackupStatus, summary: &VerifySummary, at: Timestam
         status.restorable = Some(status.by_hand_reason.is_none());
         set_completed(status, &message, now);
     }
-    replace_conditions(status, [NewCondition::new(VERIFIED, true, Reason::Verified, message)], now);
+    replace_conditions(status, [Draft::new(VERIFIED, true, Reason::Verified, message)], now);
 }
 
 /// Of a backup whose data is good; `message` is for one that is restorable.
@@ -211,14 +207,14 @@ fn set_completed(status: &mut BackupStatus, message: &str, now: Timestamp) {
 /// `holds`: Ready, Reconciling, Stalled, Completed.
 fn set_conditions(status: &mut BackupStatus, holds: [bool; 4], reason: Reason, message: &str, now: Timestamp) {
     let types = [READY, RECONCILING, STALLED, COMPLETED];
-    let new = types.into_iter().zip(holds).map(|(type_, holds)| NewCondition::new(type_, holds, reason, message));
+    let new = types.into_iter().zip(holds).map(|(type_, holds)| Draft::new(type_, holds, reason, message));
     replace_conditions(status, new, now);
 }
 
 /// Conditions of other types stay as they are.
-fn replace_conditions(status: &mut BackupStatus, new: impl IntoIterator<Item = NewCondition>, now: Timestamp) {
+fn replace_conditions(status: &mut BackupStatus, new: impl IntoIterator<Item = Draft>, now: Timestamp) {
     let old = std::mem::take(&mut status.conditions);
-    status.conditions = build_conditions(&old, new, status.observed_generation, now);
+    status.conditions = stamp(&old, new, status.observed_generation, now);
     let is_replaced = |old: &Condition| status.conditions.iter().any(|new| new.type_ == old.type_);
     let others: Vec<_> = old.into_iter().filter(|old| !is_replaced(old)).collect();
     status.conditions.extend(others);

@@ -92,8 +92,8 @@ async fn publish_status(
     }
     let news = maintenance.progress.iter().filter(|task| task.is_news).filter_map(|task| task.condition.as_ref());
     for condition in news {
-        let kind = if condition.holds { EventType::Normal } else { EventType::Warning };
-        context.recorder.publish(&about, kind, &condition.reason, condition.type_, &condition.message);
+        let kind = if condition.holds() { EventType::Normal } else { EventType::Warning };
+        context.recorder.publish(&about, kind, &condition.reason, &condition.type_, &condition.message);
     }
     Ok(())
 }

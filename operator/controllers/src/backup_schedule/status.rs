@@ -13,8 +13,8 @@ use super::{
     error::ScheduleControllerError,
 };
 use crate::{
-    backup::conditions::{NewCondition, build_conditions},
     clock::render_seconds,
+    condition::{Draft, stamp},
     context::Context,
     grace::is_stalled_by,
     kubernetes::client::StatusGuard,
@@ -38,11 +38,11 @@ pub fn build_status(
     let ready = plan.stalled.is_none();
     let stalled = !ready && is_stalled_by(reason, &old.conditions, now);
     let own = [(READY, ready), (STALLED, stalled), (SUSPENDED, facts.suspended), (RECONCILING, !ready && !stalled)];
-    let own = own.map(|(type_, holds)| NewCondition::new(type_, holds, reason, &message));
+    let own = own.map(|(type_, holds)| Draft::new(type_, holds, reason, &message));
     let of_maintenance = maintenance.progress.iter().filter_map(|task| task.condition.clone());
     BackupScheduleStatus {
         observed_generation: generation,
-        conditions: build_conditions(&old.conditions, own.into_iter().chain(of_maintenance), generation, now),
+        conditions: stamp(&old.conditions, own.into_iter().chain(of_maintenance), generation, now),
         last_schedule_time: plan.create.or(plan.made).map(render_seconds).or_else(|| old.last_schedule_time.clone()),
         next_schedule_time: plan.next.map(render_seconds),
         last_successful_backup: find_last_success(&facts.backups)

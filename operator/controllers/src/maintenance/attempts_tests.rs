@@ -13,8 +13,9 @@ use super::{
     verification::VerificationTask,
 };
 use crate::{
-    backup::{conditions::NewCondition, tests::location},
+    backup::tests::location,
     clock::render_seconds,
+    condition::Draft,
     job::last_run::{Run, RunState},
 };
 
@@ -38,7 +39,7 @@ struct Stage {
     last_start: Option<i64>,
     /// The minutes from one backup to the next.
     backup_every: i64,
-    condition: Option<NewCondition>,
+    condition: Option<Draft>,
 }
 
 impl Stage {

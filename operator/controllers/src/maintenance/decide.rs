@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::{ScheduleRound, StoreTarget, attempts::MAX_ATTEMPTS, backups::Finding};
 use crate::{
-    backup::conditions::NewCondition,
+    condition::Draft,
     job::{
         JobKind,
         create::JobError,
@@ -108,7 +108,7 @@ pub enum Step<Status> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conclusion<Status> {
     pub status: Status,
-    pub condition: NewCondition,
+    pub condition: Draft,
     /// The condition is worth an Event.
     pub is_news: bool,
     /// What Backups are to say; none when the run says nothing of them.

@@ -18,8 +18,8 @@ use super::{
     verification::{build_restore_job, parse_every},
 };
 use crate::{
-    backup::conditions::NewCondition,
     clock::render_seconds,
+    condition::Draft,
     job::{DUMP, JobKind, create::JobError, last_run::Run},
     job_api::verification::{
         config::{DumpJobConfig, DumpOrder},
@@ -150,7 +150,7 @@ impl Task for DumpTask {
             }
         };
         status.message = Some(message.clone());
-        let condition = NewCondition::new(DUMPED, reason == Reason::Dumped, reason, message);
+        let condition = Draft::new(DUMPED, reason == Reason::Dumped, reason, message);
         Conclusion { status, condition, is_news: true, finding: None }
     }
 }

@@ -44,7 +44,8 @@ use self::{
     verification::VerificationTask,
 };
 use crate::{
-    backup::{conditions::NewCondition, error::BackupError},
+    backup::error::BackupError,
+    condition::Draft,
     context::Context,
     job::{
         create::{JobError, create_job},
@@ -119,7 +120,7 @@ pub struct Maintenance {
 /// How one task stands.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    pub condition: Option<NewCondition>,
+    pub condition: Option<Draft>,
     /// The condition is worth an Event.
     pub is_news: bool,
     /// The time of the next check.
@@ -144,11 +145,12 @@ impl Maintenance {
 
 impl Progress {
     fn published<T: Task>(conditions: &[Condition]) -> Self {
-        Self { condition: NewCondition::published(T::CONDITION, conditions), ..Self::default() }
+        let published = conditions.iter().find(|condition| condition.type_ == T::CONDITION);
+        Self { condition: published.map(Draft::kept), ..Self::default() }
     }
 
     fn refused<T: Task>(reason: Reason, message: String) -> Self {
-        Self { condition: Some(NewCondition::new(T::CONDITION, false, reason, message)), ..Self::default() }
+        Self { condition: Some(Draft::new(T::CONDITION, false, reason, message)), ..Self::default() }
     }
 }
 

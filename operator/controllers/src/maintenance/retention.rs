@@ -27,8 +27,8 @@ use super::{
     decide::{Conclusion, LastRun, Task, is_counted_by_last_run, later, parse_reason, parse_time, pause_after},
 };
 use crate::{
-    backup::conditions::NewCondition,
     clock::render_seconds,
+    condition::Draft,
     job::{JobKind, RETENTION, build::NewJob, create::JobError, last_run::Run, store_job::build_store_job},
     job_api::prune::{
         config::PruneJobConfig,
@@ -82,7 +82,7 @@ impl RetentionTask {
             ..self.published.clone()
         };
         let message = format!("backups beyond the retention were not deleted: {error}");
-        let condition = NewCondition::new(RETENTION_HEALTHY, false, reason, message);
+        let condition = Draft::new(RETENTION_HEALTHY, false, reason, message);
         Conclusion { status, condition, is_news: true, finding: None }
     }
 }
@@ -226,7 +226,7 @@ fn conclude_success(
     };
     Conclusion {
         status,
-        condition: NewCondition::new(RETENTION_HEALTHY, true, Reason::Pruned, message),
+        condition: Draft::new(RETENTION_HEALTHY, true, Reason::Pruned, message),
         is_news: !summary.deleted.is_empty(),
         finding: Some(Finding::Gone { ids: summary.gone.clone(), deleted: summary.deleted.clone() }),
     }

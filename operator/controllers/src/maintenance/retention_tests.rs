@@ -104,7 +104,7 @@ fn failures_are_repeated_with_growing_pauses_and_keep_what_was_known() {
     let mut pauses = Vec::new();
     for _ in 0..7 {
         let conclusion = conclude(&task, &ended(&failed, "x"));
-        assert_eq!((conclusion.condition.holds, conclusion.condition.reason.as_str()), (false, "StoreUnreachable"));
+        assert_eq!((conclusion.condition.holds(), conclusion.condition.reason.as_str()), (false, "StoreUnreachable"));
         assert_eq!((conclusion.status.kept, conclusion.finding), (Some(2), None));
         task.published = conclusion.status;
         let Step::Idle(Some(until)) = decide_at(&task, now()) else { panic!("no pause") };

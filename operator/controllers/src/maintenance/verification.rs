@@ -22,8 +22,8 @@ use super::{
     verification_job::{DATA, SOCKETS, build_verification_job},
 };
 use crate::{
-    backup::conditions::NewCondition,
     clock::render_seconds,
+    condition::Draft,
     job::{JobKind, VERIFICATION, build::NewJob, create::JobError, last_run::Run},
     job_api::verification::{config::VerifyJobConfig, outcome::VerifyJobOutcome},
     lifecycle::ControllerTask,
@@ -182,7 +182,7 @@ impl Task for VerificationTask {
             failures: setback.and_then(|setback| setback.failures),
             attempts: setback.and_then(|setback| setback.attempts),
         };
-        let condition = NewCondition::new(VERIFIED, is_good, reason, message);
+        let condition = Draft::new(VERIFIED, is_good, reason, message);
         Conclusion { status, condition, is_news: true, finding }
     }
 }

@@ -100,7 +100,7 @@ fn conclude(outcome: &VerifyJobOutcome, published: VerificationStatus) -> Conclu
 fn a_good_backup_is_looked_at_again_when_it_is_time() {
     assert!(matches!(decide_at(&task(), now()), Step::Start { subject: backup, .. } if backup == "b1"));
     let good = conclude(&VerifyJobOutcome::Completed(summary()), VerificationStatus::default());
-    assert!(good.condition.holds && matches!(good.finding, Some(Finding::Good { .. })));
+    assert!(good.condition.holds() && matches!(good.finding, Some(Finding::Good { .. })));
     let after = VerificationTask { published: good.status, newest: Some("b2".to_owned()), ..task() };
     let due = now() + SignedDuration::from_hours(24);
     assert_eq!(decide_at(&after, now()), Step::Idle(Some(due)));
@@ -110,7 +110,7 @@ fn a_good_backup_is_looked_at_again_when_it_is_time() {
 #[test]
 fn a_bad_backup_is_followed_by_the_next_one_at_once_and_by_an_older_one_in_its_turn() {
     let bad = conclude(&VerifyJobOutcome::Failed(failure(true, true)), VerificationStatus::default());
-    assert_eq!((bad.condition.holds, bad.condition.reason.as_str()), (false, "Damaged"));
+    assert_eq!((bad.condition.holds(), bad.condition.reason.as_str()), (false, "Damaged"));
     let same = VerificationTask { published: bad.status, ..task() };
     assert!(matches!(decide_at(&same, now()), Step::Idle(Some(_))));
     let older = VerificationTask { newest: Some("b0".to_owned()), ..same.clone() };
@@ -151,7 +151,7 @@ fn what_could_not_be_carried_out_says_nothing_of_the_backup_and_is_tried_again()
     let mut published = VerificationStatus::default();
     for pause in [2, 4, 24 * 60] {
         let failed = conclude(&VerifyJobOutcome::Failed(failure(false, false)), published);
-        assert_eq!((failed.finding.clone(), failed.condition.holds), (None, false));
+        assert_eq!((failed.finding.clone(), failed.condition.holds()), (None, false));
         published = failed.status;
         let after = VerificationTask { published: published.clone(), newest: Some("b2".to_owned()), ..task() };
         let due = now() + SignedDuration::from_mins(pause);

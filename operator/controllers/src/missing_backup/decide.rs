@@ -26,6 +26,7 @@ use crate::{
         status::is_good,
     },
     backup_schedule::build::render_backup_name,
+    condition::Status,
     lifecycle::{ControllerTask, permit},
     postgres_cluster::validate::store::find_store,
 };
@@ -107,7 +108,7 @@ pub(super) fn decide(
 
 /// It serves and can reach its store. A restore and an upgrade end with a Backup of their own.
 fn is_steady(cluster: &PostgresCluster, status: &PostgresClusterStatus) -> bool {
-    let says = |type_: &str, value: &str| status.conditions.iter().any(|it| it.type_ == type_ && it.status == value);
+    let says = |type_: &str, value: Status| status.conditions.iter().any(|it| it.type_ == type_ && it.status == value);
     let restore = status.restore.as_ref().filter(|restore| restore.backup.is_none()).map(|restore| &restore.phase);
     let upgrade = status.upgrade.as_ref().filter(|upgrade| upgrade.backup.is_none()).map(|upgrade| &upgrade.phase);
     let owes_backup =
@@ -121,8 +122,8 @@ fn is_steady(cluster: &PostgresCluster, status: &PostgresClusterStatus) -> bool 
     status.observed_generation == cluster.metadata.generation
         && cluster.metadata.deletion_timestamp.is_none()
         && permit(ControllerTask::MissingBackup, cluster).is_ok()
-        && says(PRIMARY_AVAILABLE, "True")
-        && !says(ARCHIVING, "False")
+        && says(PRIMARY_AVAILABLE, Status::True)
+        && !says(ARCHIVING, Status::False)
         && !owes_backup
 }
 

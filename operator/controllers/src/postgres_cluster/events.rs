@@ -20,6 +20,8 @@ use pgherd_crds::{
     },
 };
 
+use crate::condition::Status;
+
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
 const WARNINGS: [(&str, &str, &[Reason]); 18] = [
     (VOTERS_GENUINE, "Observe", &[Reason::ForeignVoter]),
@@ -184,8 +186,8 @@ fn decide_of_conditions(old: &PostgresClusterStatus, new: &PostgresClusterStatus
         (STALLED, "Stalled", "Reconcile"),
         (RECOVERY_SKIPPED, RECOVERY_SKIPPED, "Bootstrap"),
     ] {
-        let other = changed_reason(old, new, type_).map(|(_, now)| now).filter(|now| now.status == "True");
-        if let Some(condition) = became(old, new, type_, "True").or(other) {
+        let other = changed_reason(old, new, type_).map(|(_, now)| now).filter(|now| now.status == Status::True);
+        if let Some(condition) = became(old, new, type_, Status::True).or(other) {
             push(EventType::Warning, reason, action, condition.message.clone());
         }
     }
@@ -199,7 +201,7 @@ fn decide_of_conditions(old: &PostgresClusterStatus, new: &PostgresClusterStatus
     if let Some(condition) = outage_began(old, new) {
         push(EventType::Warning, "PrimaryUnavailable", "Observe", condition.message.clone());
     }
-    if let Some(condition) = became(old, new, ARCHIVING, "False").filter(|_| old.condition(ARCHIVING).is_some()) {
+    if let Some(condition) = became(old, new, ARCHIVING, Status::False).filter(|_| old.condition(ARCHIVING).is_some()) {
         push(EventType::Warning, "ArchivingFailed", "Observe", condition.message.clone());
     }
     for (reason, note) in
@@ -207,7 +209,7 @@ fn decide_of_conditions(old: &PostgresClusterStatus, new: &PostgresClusterStatus
     {
         push(EventType::Warning, reason, "Observe", note);
     }
-    if let Some(condition) = became(old, new, READY, "True") {
+    if let Some(condition) = became(old, new, READY, Status::True) {
         push(EventType::Normal, "Ready", "Reconcile", condition.message.clone());
     }
     events
@@ -243,7 +245,7 @@ fn became<'a>(
     old: &PostgresClusterStatus,
     new: &'a PostgresClusterStatus,
     type_: &str,
-    value: &str,
+    value: Status,
 ) -> Option<&'a Condition> {
     let before = old.condition(type_).is_some_and(|condition| condition.status == value);
     new.condition(type_).filter(|condition| condition.status == value && !before)
@@ -263,7 +265,7 @@ fn changed_reason<'a>(
 /// Writes have stopped, and not for a hibernation, switchover, restore or upgrade.
 fn outage_began<'a>(old: &PostgresClusterStatus, new: &'a PostgresClusterStatus) -> Option<&'a Condition> {
     let planned = [Reason::Hibernated, Reason::SwitchingOver, Reason::Restoring, Reason::Upgrading];
-    let now = became(old, new, PRIMARY_AVAILABLE, "False").filter(|_| old.is_true(PRIMARY_AVAILABLE))?;
+    let now = became(old, new, PRIMARY_AVAILABLE, Status::False).filter(|_| old.is_true(PRIMARY_AVAILABLE))?;
     planned.iter().all(|reason| now.reason != *reason).then_some(now)
 }
 

@@ -9,7 +9,6 @@ pub mod backups;
 mod certificates;
 pub mod conditions;
 mod credentials;
-mod draft;
 mod extensions;
 mod failovers;
 mod figures;
@@ -47,8 +46,9 @@ pub use self::{
     overrides::{build_outage_status, build_stalled_status, build_waiting_status},
     writer::{StatusError, StatusWriter},
 };
-use self::{conditions::build_conditions, draft::stamp, members::build_members};
+use self::{conditions::build_conditions, members::build_members};
 use super::{build::render_selector, validate::ValidatedCluster};
+use crate::condition::{Status, stamp};
 
 /// The status of a cluster that is worked on.
 #[must_use]
@@ -67,7 +67,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         .map(render_version);
     let conditions =
         stamp(&published.conditions, build_conditions(&input, &members), Some(cluster.generation), now.wall);
-    let is_blocked = conditions.iter().any(|is| is.type_ == FAILOVER_BLOCKED && is.status == "True");
+    let is_blocked = conditions.iter().any(|is| is.type_ == FAILOVER_BLOCKED && is.status == Status::True);
     let last_failover = failovers::last_failover(&input);
     let (restore, earlier_restore) = restore::build_restores(&input);
     PostgresClusterStatus {

@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 
 use super::passwords::{Password, PasswordError, Secrets};
 use crate::{
+    condition::Status,
     context::{Context, roles::Verdict},
     control_loop::RoundError,
     declared_roles::Declared,
@@ -207,7 +208,7 @@ pub(super) fn expects_primary(cluster: &PostgresCluster) -> bool {
 #[must_use]
 pub fn find_served_term(cluster: &PostgresCluster) -> Option<u64> {
     let status = cluster.status.as_ref()?;
-    let serves = status.conditions.iter().any(|known| known.type_ == PRIMARY_AVAILABLE && known.status == "True");
+    let serves = status.conditions.iter().any(|known| known.type_ == PRIMARY_AVAILABLE && known.status == Status::True);
     status.term.filter(|_| serves)
 }
 

@@ -18,7 +18,7 @@ use super::{
     tenants,
 };
 use crate::{
-    backup::conditions::build_conditions,
+    condition::stamp,
     context::{
         Context,
         roles::{RoleInputs, Verdict},
@@ -221,12 +221,7 @@ async fn publish_status(
     let now = context.clock.now().wall;
     let status = PostgresRoleStatus {
         observed_generation: role.metadata.generation,
-        conditions: build_conditions(
-            &old.conditions,
-            state.list_conditions(&old.conditions, now),
-            role.metadata.generation,
-            now,
-        ),
+        conditions: stamp(&old.conditions, state.list_conditions(&old.conditions, now), role.metadata.generation, now),
         name: Some(declared.wanted.name.clone()),
         binding: secrets.first().map(|name| LocalReference { name: name.clone() }),
         secrets,

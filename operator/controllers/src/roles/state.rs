@@ -11,7 +11,7 @@ use pgherd_crds::{
 };
 
 use crate::{
-    backup::conditions::NewCondition,
+    condition::Draft,
     context::roles::Verdict,
     grace::is_stalled_by,
     lifecycle::{ControllerTask, Pause, permit},
@@ -55,16 +55,13 @@ impl RoleState {
     }
 
     /// A waiting role has no `Reconciling`, so that a slow start of the cluster does not use up the grace period of a refusal.
-    pub(super) fn list_conditions(&self, published: &[Condition], now: Timestamp) -> Vec<NewCondition> {
+    pub(super) fn list_conditions(&self, published: &[Condition], now: Timestamp) -> Vec<Draft> {
         match self {
-            Self::Ready(reason, message) => vec![NewCondition::new(READY, true, *reason, message)],
-            Self::Waiting(reason, message) => vec![NewCondition::new(READY, false, *reason, message)],
+            Self::Ready(reason, message) => vec![Draft::new(READY, true, *reason, message)],
+            Self::Waiting(reason, message) => vec![Draft::new(READY, false, *reason, message)],
             Self::Refused(reason, message) => {
                 let type_ = if is_stalled_by(*reason, published, now) { STALLED } else { RECONCILING };
-                vec![
-                    NewCondition::new(READY, false, *reason, message),
-                    NewCondition::new(type_, true, *reason, message),
-                ]
+                vec![Draft::new(READY, false, *reason, message), Draft::new(type_, true, *reason, message)]
             }
         }
     }
@@ -74,7 +71,7 @@ impl RoleState {
 mod tests {
     use super::*;
     use crate::{
-        backup::conditions::build_conditions,
+        condition::stamp,
         postgres_cluster::test_support::{cluster, standby},
     };
 
@@ -92,7 +89,7 @@ mod tests {
             (&standby("{}"), on_standby(false), (false, "RoleRefused")),
         ] {
             let ready = RoleState::of(verdict, &cluster(spec)).list_conditions(&[], Timestamp::UNIX_EPOCH).remove(0);
-            assert_eq!((ready.holds, ready.reason.as_str()), expected, "{spec}");
+            assert_eq!((ready.holds(), ready.reason.as_str()), expected, "{spec}");
         }
     }
 
@@ -109,7 +106,7 @@ mod tests {
             (720, RoleState::Ready(Reason::Ready, String::new()), "Ready=True"),
         ] {
             let now = Timestamp::from_second(second).unwrap();
-            published = build_conditions(&published, state.list_conditions(&published, now), Some(1), now);
+            published = stamp(&published, state.list_conditions(&published, now), Some(1), now);
             let found: Vec<_> = published.iter().map(|c| format!("{}={}", c.type_, c.status)).collect();
             assert_eq!(found.join(" "), expected, "at second {second}");
         }

@@ -6,9 +6,12 @@
 use pgherd_core::agent_api::{ScriptRecord, ScriptsRequest};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, v1alpha1::conditions::SCRIPTS_CURRENT};
 
-use crate::context::{
-    declared_script::DeclaredScript,
-    scripts::{ScriptDatabases, ScriptsVerdict},
+use crate::{
+    condition::Status,
+    context::{
+        declared_script::DeclaredScript,
+        scripts::{ScriptDatabases, ScriptsVerdict},
+    },
 };
 
 /// What is known of the scripts that are still in the spec. The operator's memory is ahead of the status.
@@ -53,8 +56,9 @@ pub(super) fn place_scripts(
 pub(super) fn is_default_safe(cluster: &PostgresCluster, databases: &ScriptDatabases) -> bool {
     let declared = cluster.spec.roles.iter().flatten().flat_map(|role| role.definition.databases.iter().flatten());
     let condition = cluster.status.as_ref().and_then(|status| status.condition(SCRIPTS_CURRENT));
-    let has_run_this_spec = condition
-        .is_some_and(|known| known.status != "Unknown" && known.observed_generation == cluster.metadata.generation);
+    let has_run_this_spec = condition.is_some_and(|known| {
+        known.status != Status::Unknown && known.observed_generation == cluster.metadata.generation
+    });
     declared.count() <= 1 || !databases.is_empty() || has_run_this_spec
 }
 

@@ -133,6 +133,11 @@ fn matches(pattern: &str, name: &str) -> bool {
     pattern.strip_suffix('*').map_or(name == pattern, |prefix| name.starts_with(prefix))
 }
 
+/// Checks that the spec may hold this parameter with this value.
+///
+/// # Errors
+///
+/// Says why it may not, and what to write instead.
 pub fn check_parameter(name: &str, value: &str) -> Result<(), ParameterError> {
     if !is_parameter_name(name) {
         return Err(refusal(

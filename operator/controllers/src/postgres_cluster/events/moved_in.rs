@@ -3,6 +3,7 @@
 use pgherd_crds::{PostgresClusterStatus, v1alpha1::conditions::ACCESSIBLE};
 
 use super::became;
+use crate::condition::Status;
 
 /// Reason and sentence of each; the details are in the status, since an Event holds 1 KiB.
 pub(super) fn decide(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> Vec<(&'static str, String)> {
@@ -21,7 +22,8 @@ pub(super) fn decide(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
             events.push(("SourceDiffers", note));
         }
     }
-    let closed = became(old, new, ACCESSIBLE, "False").map(|condition| ("NotAccessible", condition.message.clone()));
+    let closed =
+        became(old, new, ACCESSIBLE, Status::False).map(|condition| ("NotAccessible", condition.message.clone()));
     events.extend(closed);
     events
 }

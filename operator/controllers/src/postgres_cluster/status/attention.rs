@@ -15,6 +15,8 @@ use pgherd_crds::{
     },
 };
 
+use crate::condition::Status;
+
 /// Conditions that have no part in `Ready`.
 const BESIDE_READY: [&str; 28] = [
     SOLE_WRITER,
@@ -49,15 +51,15 @@ const BESIDE_READY: [&str; 28] = [
 
 /// Their reasons, as a column shows them; none while all is well. An outage is shown too, and the stall that it hides in `Ready`.
 pub(super) fn build_attention(conditions: &[Condition]) -> Option<String> {
-    let unready = conditions.iter().find(|is| is.type_ == READY && is.status == "False").map(|is| &is.reason);
-    let is_shown = |is: &&Condition| match (is.type_.as_str(), is.status.as_str()) {
-        (SUSPENDED, "True") => true,
-        (STALLED, "True") => unready != Some(&is.reason),
-        (PRIMARY_AVAILABLE, "False") => {
+    let unready = conditions.iter().find(|is| is.type_ == READY && is.status == Status::False).map(|is| &is.reason);
+    let is_shown = |is: &&Condition| match (is.type_.as_str(), Status::of(is)) {
+        (SUSPENDED, Status::True) => true,
+        (STALLED, Status::True) => unready != Some(&is.reason),
+        (PRIMARY_AVAILABLE, Status::False) => {
             [Reason::CommitsWait, Reason::PrimaryUnavailable, Reason::PrimaryStalled].iter().any(|it| is.reason == *it)
         }
-        (SCRIPTS_CURRENT, "False") => is.reason == Reason::CopyNotMasked,
-        (type_, "False") => BESIDE_READY.contains(&type_),
+        (SCRIPTS_CURRENT, Status::False) => is.reason == Reason::CopyNotMasked,
+        (type_, Status::False) => BESIDE_READY.contains(&type_),
         _ => [Reason::EarlierDatabase, Reason::OldValuesRemain, Reason::EncryptionNeedsRestart]
             .iter()
             .any(|it| is.reason == *it),

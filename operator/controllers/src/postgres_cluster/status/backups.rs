@@ -18,12 +18,12 @@ use pgherd_crds::{
 
 use super::{
     conditions::is_archiving_pending,
-    draft::Draft,
     input::StatusInput,
     late_backups::find_stalled,
     schedules::find_next_run,
     window::{find_place, find_reason, list_own, restorable_window},
 };
+use crate::condition::{Draft, Status};
 
 /// For so long WAL may fail to reach the store before that is no hiccup any more.
 const HICCUP: SignedDuration = SignedDuration::from_mins(10);
@@ -69,16 +69,16 @@ pub(super) fn find_completion(input: &StatusInput<'_>, last: &LastBackup) -> Opt
 
 /// Whether a backup recovers to the end of the archive, the newest one went well, and new WAL reaches the store.
 pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
-    let draft = |status: &str, reason: Reason, message: String| Draft::new(BACKUP_HEALTHY, status, reason, message);
+    let draft = |status: Status, reason: Reason, message: String| Draft::new(BACKUP_HEALTHY, status, reason, message);
     if input.cluster.store.is_none() {
         return draft(
-            "Unknown",
+            Status::Unknown,
             Reason::NotConfigured,
             "no object store is configured: there are no backups".to_owned(),
         );
     }
     if let Some(why) = find_lasting_failure(input) {
-        return draft("False", Reason::NotArchiving, format!("new changes can't be restored: {why}"));
+        return draft(Status::False, Reason::NotArchiving, format!("new changes can't be restored: {why}"));
     }
     let look = find_look(input);
     let has_resumed = input.cluster.resume.is_some() && input.cluster.status.recovery.is_some();
@@ -89,42 +89,42 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
         return Draft::kept(known);
     }
     if let Some((reason, message)) = look.and_then(|look| find_loss(input, look)).or_else(|| find_bad_newest(input)) {
-        return draft("False", reason, message);
+        return draft(Status::False, reason, message);
     }
     if let Some(folders) = input.holder_status().map(|status| &status.health.tablespaces).filter(|it| !it.is_empty()) {
         let message = format!(
             "the database has a tablespace in {}. New backups can only be restored by hand, and no replica can be built",
             folders.join(" and in ")
         );
-        return draft("False", Reason::TablespaceFound, message);
+        return draft(Status::False, Reason::TablespaceFound, message);
     }
     if let Some(message) = find_stalled(input) {
-        return draft("False", Reason::BackupStalled, message);
+        return draft(Status::False, Reason::BackupStalled, message);
     }
     let has_window = restorable_window(input).is_some_and(|window| window.earliest_backup.is_some());
     if !is_dismissed && let Some(earlier) = look.and_then(|look| look.earlier.as_ref()) {
-        return draft(
-            if has_window { "True" } else { "False" },
-            Reason::EarlierDatabase,
-            describe_earlier(input, earlier),
-        );
+        return draft(has_window.into(), Reason::EarlierDatabase, describe_earlier(input, earlier));
     }
     if has_window {
-        return draft("True", Reason::Restorable, "status.backup shows what can be restored".to_owned());
+        return draft(Status::True, Reason::Restorable, "status.backup shows what can be restored".to_owned());
     }
     if let Some(error) = input.holder_status().and_then(|status| status.archive.window_error.as_ref()) {
-        return draft("False", Reason::WindowUnknown, format!("what can be restored is not known: {error}"));
+        return draft(Status::False, Reason::WindowUnknown, format!("what can be restored is not known: {error}"));
     }
     if is_archiving_pending(input) {
-        return draft("False", Reason::ArchivingPending, "backups begin when the instances have restarted".to_owned());
+        return draft(
+            Status::False,
+            Reason::ArchivingPending,
+            "backups begin when the instances have restarted".to_owned(),
+        );
     }
     if look.is_none() && may_restore_itself(input) {
         let message = "the backups in the object store are listed when the first primary serves".to_owned();
-        return draft("Unknown", Reason::Bootstrapping, message);
+        return draft(Status::Unknown, Reason::Bootstrapping, message);
     }
     match find_coming_backup(input) {
-        Some(coming) => draft("False", Reason::FirstBackupPending, format!("{}; {coming}", explain_none(input))),
-        None => draft("False", Reason::NoBackup, explain_none(input)),
+        Some(coming) => draft(Status::False, Reason::FirstBackupPending, format!("{}; {coming}", explain_none(input))),
+        None => draft(Status::False, Reason::NoBackup, explain_none(input)),
     }
 }
 
@@ -251,7 +251,7 @@ fn find_lasting_failure(input: &StatusInput<'_>) -> Option<String> {
         return Some(format!("the archive refuses its WAL: {error}"));
     }
     let known = input.cluster.status.conditions.iter().find(|condition| condition.type_ == ARCHIVING)?;
-    let since = known.last_transition_time.parse::<Timestamp>().ok().filter(|_| known.status == "False")?;
+    let since = known.last_transition_time.parse::<Timestamp>().ok().filter(|_| known.status == Status::False)?;
     let lasts = input.now.wall.duration_since(since) >= HICCUP;
     lasts.then(|| format!("no WAL has reached the object store since {}: {error}", known.last_transition_time))
 }

@@ -5,8 +5,12 @@ use pgherd_crds::{
     v1alpha1::{conditions::CERTIFICATES_CURRENT, postgres_cluster::CertificateStatus},
 };
 
-use super::{draft::Draft, input::StatusInput};
-use crate::{clock::render_seconds, postgres_cluster::tls::expiry::UsedCertificate};
+use super::input::StatusInput;
+use crate::{
+    clock::render_seconds,
+    condition::{Draft, Status},
+    postgres_cluster::tls::expiry::UsedCertificate,
+};
 
 const STAND_IN: &str = "until the certificate of spec.tls.secretRef is renewed, the instances present pgherd's own, which clients that trust only your CA refuse";
 
@@ -43,5 +47,5 @@ pub(super) fn certificates_current(input: &StatusInput<'_>) -> Option<Draft> {
     texts.extend(ending.into_iter().map(describe));
     texts.extend(report.has_stand_in.then(|| STAND_IN.to_owned()));
     texts.extend(report.replacement.iter().filter_map(|(status, _)| status.message.clone()));
-    (!texts.is_empty()).then(|| Draft::new(CERTIFICATES_CURRENT, "False", reason, texts.join("; ")))
+    (!texts.is_empty()).then(|| Draft::new(CERTIFICATES_CURRENT, Status::False, reason, texts.join("; ")))
 }

@@ -62,17 +62,13 @@ use self::{
     volumes::volumes_have_room,
 };
 use super::{
-    backups::backup_healthy,
-    certificates::certificates_current,
-    credentials::credentials_current,
-    draft::{Draft, Why, why},
-    input::StatusInput,
-    mirror::mirror_current,
-    recovery::recovery_skipped,
-    schedules::schedules_healthy,
-    slots::slots_survive,
+    backups::backup_healthy, certificates::certificates_current, credentials::credentials_current, input::StatusInput,
+    mirror::mirror_current, recovery::recovery_skipped, schedules::schedules_healthy, slots::slots_survive,
 };
-use crate::postgres_cluster::problem::ApplyProblem;
+use crate::{
+    condition::{Draft, Status, Why, why},
+    postgres_cluster::problem::ApplyProblem,
+};
 
 /// For how long a condition may say True of what is not so, while an operator reaches the API server and the agents (I12). The simulation
 /// holds each to its bound.
@@ -117,25 +113,25 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
             .or_else(|| find_unrouted(input)),
     };
     let build_ready = if is_following { standby::build_ready } else { build_ready };
-    let ready = unready.clone().map_or_else(|| build_ready(input), |why| why.into_draft(READY, "False"));
+    let ready = unready.clone().map_or_else(|| build_ready(input), |why| why.into_draft(READY, Status::False));
     let reconciling = match (unready, &stalled) {
-        (Some(why), None) => why.into_draft(RECONCILING, "True"),
-        (Some(_), Some(_)) => Draft::new(RECONCILING, "False", Reason::Stalled, ""),
-        (None, _) => Draft::new(RECONCILING, "False", Reason::Settled, ""),
+        (Some(why), None) => why.into_draft(RECONCILING, Status::True),
+        (Some(_), Some(_)) => Draft::new(RECONCILING, Status::False, Reason::Stalled, ""),
+        (None, _) => Draft::new(RECONCILING, Status::False, Reason::Settled, ""),
     };
     let stalled = match stalled {
-        Some(why) => why.into_draft(STALLED, "True"),
-        None => Draft::new(STALLED, "False", Reason::NotStalled, ""),
+        Some(why) => why.into_draft(STALLED, Status::True),
+        None => Draft::new(STALLED, Status::False, Reason::NotStalled, ""),
     };
     let suspended = if input.cluster.suspended {
         Draft::new(
             SUSPENDED,
-            "True",
+            Status::True,
             Reason::Suspended,
             "spec.suspend is set: nothing is changed and no failover is decided",
         )
     } else {
-        Draft::new(SUSPENDED, "False", Reason::NotSuspended, "")
+        Draft::new(SUSPENDED, Status::False, Reason::NotSuspended, "")
     };
     let backups = backup_healthy(input);
     let current = instances_current(input);
@@ -210,5 +206,5 @@ fn said(message: &str) -> &str {
 /// A condition that is only there, and False, while there are problems.
 fn of_problems(type_: &str, problems: &[ApplyProblem]) -> Option<Draft> {
     let texts: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
-    Some(Draft::new(type_, "False", problems.first()?.reason, texts.join("; ")))
+    Some(Draft::new(type_, Status::False, problems.first()?.reason, texts.join("; ")))
 }

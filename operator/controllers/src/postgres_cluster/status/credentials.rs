@@ -3,7 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 use pgherd_crds::{Reason, v1alpha1::conditions::CREDENTIALS_CURRENT};
 
-use super::{draft::Draft, input::StatusInput};
+use super::input::StatusInput;
+use crate::condition::{Draft, Status};
 
 const WARN_BEFORE: SignedDuration = SignedDuration::from_hours(7 * 24);
 
@@ -27,7 +28,7 @@ fn warn(ends: &[(&str, Option<&str>)], now: Timestamp) -> Option<Draft> {
     };
     let messages: Vec<String> = ends.iter().filter_map(describe).collect();
     (!messages.is_empty())
-        .then(|| Draft::new(CREDENTIALS_CURRENT, "False", Reason::CredentialsExpiring, messages.join("; ")))
+        .then(|| Draft::new(CREDENTIALS_CURRENT, Status::False, Reason::CredentialsExpiring, messages.join("; ")))
 }
 
 #[cfg(test)]

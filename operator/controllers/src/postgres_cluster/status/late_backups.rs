@@ -17,7 +17,7 @@ use pgherd_crds::{
 };
 
 use super::input::StatusInput;
-use crate::clock::render_seconds;
+use crate::{clock::render_seconds, condition::Status};
 
 /// A Backup may name an obstacle for this long, for example while its pod waits for room on a node.
 const OBSTRUCTED_FOR: SignedDuration = SignedDuration::from_mins(1);
@@ -34,7 +34,7 @@ pub(super) fn find_stalled(input: &StatusInput<'_>) -> Option<String> {
     let backup = unfinished.min_by_key(|backup| (find_created(backup, now), backup.name_any()))?;
     let (name, status) = (backup.name_any(), backup.status.clone().unwrap_or_default());
     if let Some(stall) =
-        status.conditions.iter().find(|condition| condition.type_ == STALLED && condition.status == "True")
+        status.conditions.iter().find(|condition| condition.type_ == STALLED && condition.status == Status::True)
         && stall.last_transition_time.parse().is_ok_and(|since| has_passed(OBSTRUCTED_FOR, since, now))
     {
         return Some(format!("the Backup {name} can't start: {}", stall.message));
@@ -93,7 +93,7 @@ pub(super) fn find_overdue(input: &StatusInput<'_>, schedule: &BackupSchedule) -
 /// None while no backup is expected. The status already says so if the cluster has no primary.
 fn find_serving_since(input: &StatusInput<'_>) -> Option<Timestamp> {
     let is_running = input.cluster.instances > 0 && !input.cluster.suspended;
-    let available = input.published(PRIMARY_AVAILABLE).filter(|known| is_running && known.status == "True")?;
+    let available = input.published(PRIMARY_AVAILABLE).filter(|known| is_running && known.status == Status::True)?;
     believe(available.last_transition_time.parse().ok()?, input.now.wall)
 }
 

@@ -9,7 +9,7 @@ use pgherd_crds::{
     },
 };
 
-use super::draft::Draft;
+use crate::condition::{Draft, Status};
 
 pub(super) fn add_mirror(window: Option<RestorableStatus>, mirror: Option<&MirrorStatus>) -> Option<RestorableStatus> {
     let status = RestorableStatus { mirror: mirror.cloned(), ..window.unwrap_or_default() };
@@ -28,7 +28,7 @@ pub(super) fn mirror_current(mirror: &MirrorStatus, now: Timestamp) -> Draft {
     if let Some(error) = &mirror.error {
         let job = mirror.job.as_ref().filter(|_| mirror.failures.is_some()).map(|job| format!(" (Job {job})"));
         return draft(
-            "False",
+            Status::False,
             Reason::MirrorFailing,
             format!("copying to the mirror fails{}: {error}; {reaches}", job.unwrap_or_default()),
         );
@@ -39,14 +39,16 @@ pub(super) fn mirror_current(mirror: &MirrorStatus, now: Timestamp) -> Draft {
             None if mirror.latest_time.is_none() => "check that the first store has a backup".to_owned(),
             None => "no run has ended in time, so check whether its Job is still copying".to_owned(),
         };
-        return draft("False", Reason::MirrorBehind, format!("the mirror is behind, and {reaches}: {why}"));
+        return draft(Status::False, Reason::MirrorBehind, format!("the mirror is behind, and {reaches}: {why}"));
     }
     match mirror.latest_time {
-        Some(_) => {
-            draft("True", Reason::Current, "status.backup.mirror shows what can be restored from the mirror".to_owned())
-        }
+        Some(_) => draft(
+            Status::True,
+            Reason::Current,
+            "status.backup.mirror shows what can be restored from the mirror".to_owned(),
+        ),
         None => draft(
-            "Unknown",
+            Status::Unknown,
             Reason::MirrorPending,
             "the mirror gets the first backup soon after that is complete".to_owned(),
         ),
@@ -61,7 +63,7 @@ mod tests {
     fn a_mirror_is_current_only_with_a_window_and_until_its_deadline() {
         let judge = |mirror: &MirrorStatus, now: &str| {
             let Draft { status, reason, .. } = mirror_current(mirror, format!("2026-12-27T{now}:00Z").parse().unwrap());
-            format!("{status} {reason}")
+            format!("{status:?} {reason}")
         };
         let new = MirrorStatus { deadline: Some("2026-12-27T10:00:00Z".into()), ..MirrorStatus::default() };
         let good = MirrorStatus { latest_time: Some("2026-12-27T08:40:00Z".into()), ..new.clone() };

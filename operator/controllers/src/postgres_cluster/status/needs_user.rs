@@ -13,6 +13,8 @@ use pgherd_crds::{
     },
 };
 
+use crate::condition::Status;
+
 /// A trouble that should pass by itself needs the user after this time.
 const PASSES_WITHIN: SignedDuration = SignedDuration::from_mins(15);
 
@@ -37,13 +39,12 @@ fn needs_user(status: &PostgresClusterStatus, condition: &Condition, now: Timest
     }
     let urgency = reason.map_or(Urgency::NeedsYou, |reason| reason.help().urgency);
     let is_shown = status.attention.iter().flat_map(|words| words.split(',')).any(|word| word == condition.reason);
-    match (condition.type_.as_str(), condition.status.as_str()) {
-        (STALLED, "True") => true,
+    match (condition.type_.as_str(), Status::of(condition)) {
+        (STALLED, Status::True) => true,
         (STALLED | RECONCILING, _) => false,
         // If a passing trouble lasts here, the alerts on readiness and on the primary tell of it.
-        (READY | PRIMARY_AVAILABLE | REPLICAS_READY, "False") | (FAILOVER_BLOCKED | RECOVERY_SKIPPED, "True") => {
-            urgency == Urgency::NeedsYou
-        }
+        (READY | PRIMARY_AVAILABLE | REPLICAS_READY, Status::False)
+        | (FAILOVER_BLOCKED | RECOVERY_SKIPPED, Status::True) => urgency == Urgency::NeedsYou,
         _ => is_shown && (urgency == Urgency::NeedsYou || urgency == Urgency::Passing && lasts(status, condition, now)),
     }
 }

@@ -5,11 +5,11 @@ use pgherd_crds::{
     v1alpha1::conditions::{PRIMARY_AVAILABLE, READY, RECONCILING, STALLED},
 };
 
-use super::{
-    attention::build_attention,
-    draft::{Draft, stamp},
+use super::attention::build_attention;
+use crate::{
+    clock::Now,
+    condition::{Draft, Status, stamp},
 };
-use crate::clock::Now;
 
 /// The status of a cluster whose spec can't be followed: Stalled=True, Ready=False, everything else as `seen`, or as published.
 #[must_use]
@@ -22,11 +22,11 @@ pub fn build_stalled_status(
 ) -> PostgresClusterStatus {
     // That clients can't write stays the reason of Ready; the stall is in `attention` then.
     let outage = seen.as_ref().filter(|seen| seen.system_id.is_some() && !seen.is_true(PRIMARY_AVAILABLE));
-    let outage = outage.and_then(|seen| seen.condition(READY)).filter(|ready| ready.status == "False");
+    let outage = outage.and_then(|seen| seen.condition(READY)).filter(|ready| ready.status == Status::False);
     let pressing = [
-        outage.map_or_else(|| Draft::new(READY, "False", reason, message), Draft::kept),
-        Draft::new(RECONCILING, "False", Reason::Stalled, ""),
-        Draft::new(STALLED, "True", reason, message),
+        outage.map_or_else(|| Draft::new(READY, Status::False, reason, message), Draft::kept),
+        Draft::new(RECONCILING, Status::False, Reason::Stalled, ""),
+        Draft::new(STALLED, Status::True, reason, message),
     ];
     replace_conditions(cluster, seen, &pressing, now)
 }
@@ -40,8 +40,11 @@ pub fn build_waiting_status(
     now: Now,
 ) -> PostgresClusterStatus {
     let new = |type_, status| Draft::new(type_, status, reason, message);
-    let pressing =
-        [new(READY, "False"), new(RECONCILING, "True"), Draft::new(STALLED, "False", Reason::NotStalled, "")];
+    let pressing = [
+        new(READY, Status::False),
+        new(RECONCILING, Status::True),
+        Draft::new(STALLED, Status::False, Reason::NotStalled, ""),
+    ];
     replace_conditions(cluster, None, &pressing, now)
 }
 
@@ -51,8 +54,8 @@ pub fn build_outage_status(cluster: &PostgresCluster, reason: Reason, now: Now) 
     let published = cluster.status.as_ref().filter(|published| published.is_true(PRIMARY_AVAILABLE))?;
     let message = format!("{} is being replaced as primary", published.primary.as_ref()?);
     let new = |type_, status| Draft::new(type_, status, reason, &message);
-    let mut pressing = vec![new(READY, "False"), new(PRIMARY_AVAILABLE, "False")];
-    pressing.extend((!published.is_true(STALLED)).then(|| new(RECONCILING, "True")));
+    let mut pressing = vec![new(READY, Status::False), new(PRIMARY_AVAILABLE, Status::False)];
+    pressing.extend((!published.is_true(STALLED)).then(|| new(RECONCILING, Status::True)));
     let ready_instances = Some(format!("0/{}", published.wanted_instances.unwrap_or(published.instances)));
     let observed_generation = published.observed_generation;
     Some(PostgresClusterStatus {

@@ -12,8 +12,11 @@ use pgherd_crds::{
     },
 };
 
-use super::{draft::Draft, input::StatusInput};
-use crate::clock::Now;
+use super::input::StatusInput;
+use crate::{
+    clock::Now,
+    condition::{Draft, Status},
+};
 
 /// Known when the first primary serves: nobody can tell it later, after other promotions.
 pub(super) fn build_recovery(input: &StatusInput<'_>, now: Now) -> Option<RecoveryStatus> {
@@ -94,5 +97,5 @@ pub(super) fn recovery_skipped(input: &StatusInput<'_>) -> Option<Draft> {
          and these claims, and apply it again; to go back to one of the cluster's own backups, use spec.restore; to keep this database, \
          remove spec.bootstrap"
     );
-    (!claims.is_empty()).then(|| Draft::new(RECOVERY_SKIPPED, "True", Reason::VolumesKept, message))
+    (!claims.is_empty()).then(|| Draft::new(RECOVERY_SKIPPED, Status::True, Reason::VolumesKept, message))
 }

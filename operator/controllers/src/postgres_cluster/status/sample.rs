@@ -10,7 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{StatusInput, backups::find_completion, health::find_lag, mirror::find_deadline, window::archive_lag};
-use crate::telemetry::clusters::ClusterSample;
+use crate::{condition::Status, telemetry::clusters::ClusterSample};
 
 /// What the round came to.
 #[must_use]
@@ -67,6 +67,6 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
 fn without_backup_since(status: &PostgresClusterStatus) -> Option<i64> {
     let in_store = status.backup.as_ref().and_then(|window| window.backups);
     let has_none = in_store.map_or(status.last_backup.is_none(), |backups| backups == 0);
-    let unhealthy = status.condition(BACKUP_HEALTHY).filter(|healthy| has_none && healthy.status != "True")?;
+    let unhealthy = status.condition(BACKUP_HEALTHY).filter(|healthy| has_none && healthy.status != Status::True)?;
     unhealthy.last_transition_time.parse().ok().map(Timestamp::as_second)
 }

@@ -8,7 +8,8 @@ use pgherd_crds::{
     v1alpha1::conditions::{DUMPED, READY, RETENTION_HEALTHY, SCHEDULES_HEALTHY, VERIFIED},
 };
 
-use super::{draft::Draft, input::StatusInput, late_backups::find_overdue};
+use super::{input::StatusInput, late_backups::find_overdue};
+use crate::condition::{Draft, Status};
 
 /// Only there while a schedule needs a person, or while all schedules are suspended. Without any schedule it is Unknown,
 /// because something else may create the Backups.
@@ -16,13 +17,13 @@ pub(super) fn schedules_healthy(input: &StatusInput<'_>) -> Option<Draft> {
     if input.cluster.store.is_some() && input.observed.schedules.is_empty() {
         return Some(Draft::new(
             SCHEDULES_HEALTHY,
-            "Unknown",
+            Status::Unknown,
             Reason::NoSchedule,
             "no BackupSchedule names this cluster",
         ));
     }
     let (name, reason, message) = find_unhealthy(input)?;
-    Some(Draft::new(SCHEDULES_HEALTHY, "False", reason, format!("BackupSchedule {name}: {message}")))
+    Some(Draft::new(SCHEDULES_HEALTHY, Status::False, reason, format!("BackupSchedule {name}: {message}")))
 }
 
 /// The name of the schedule that the condition is about, and what is wrong with it.
@@ -47,7 +48,7 @@ pub(super) fn find_unhealthy(input: &StatusInput<'_>) -> Option<(String, Reason,
 fn find_fault(schedule: &BackupSchedule) -> Option<(Reason, String)> {
     let status = schedule.status.as_ref()?;
     let of_type = |type_: &str| {
-        let failed = status.conditions.iter().find(|is| is.type_ == type_ && is.status == "False")?;
+        let failed = status.conditions.iter().find(|is| is.type_ == type_ && is.status == Status::False)?;
         let reason = Reason::parse(&failed.reason).filter(|reason| reason.help().urgency == Urgency::NeedsYou)?;
         Some((reason, failed.message.clone()))
     };

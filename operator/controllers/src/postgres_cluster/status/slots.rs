@@ -13,8 +13,11 @@ use pgherd_crds::{
     v1alpha1::{conditions::SLOTS_SURVIVE, postgres_cluster::LogicalSlotStatus},
 };
 
-use super::{draft::Draft, input::StatusInput};
-use crate::clock::render_seconds;
+use super::input::StatusInput;
+use crate::{
+    clock::render_seconds,
+    condition::{Draft, Status},
+};
 
 /// A loss is shown for this long.
 const SHOWN_FOR: SignedDuration = SignedDuration::from_hours(24);
@@ -109,5 +112,5 @@ pub(super) fn slots_survive(input: &StatusInput<'_>) -> Option<Draft> {
         }
     };
     let findings: Vec<String> = slots.iter().take(NAMED).map(describe).collect();
-    Some(Draft::new(SLOTS_SURVIVE, "False", reason, findings.join("; ")))
+    Some(Draft::new(SLOTS_SURVIVE, Status::False, reason, findings.join("; ")))
 }

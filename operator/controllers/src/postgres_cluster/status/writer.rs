@@ -12,9 +12,9 @@ use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
 
-use super::draft::{Draft, stamp};
 use crate::{
     clock::Now,
+    condition::{Draft, stamp},
     context::Context,
     kubernetes::client::StatusGuard,
     postgres_cluster::{

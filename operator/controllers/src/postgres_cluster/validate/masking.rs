@@ -10,6 +10,7 @@ use pgherd_crds::{
 };
 
 use super::References;
+use crate::condition::Status;
 
 /// Whether the instances must refuse clients, and keep their data out of the object store.
 #[must_use]
@@ -25,7 +26,7 @@ pub fn awaits_masking(cluster: &PostgresCluster, references: &References) -> boo
     }
     match condition(SCRIPTS_CURRENT) {
         Some(scripts) if scripts.reason == Reason::CopyNotMasked => true,
-        Some(scripts) if scripts.status == "True" => false,
+        Some(scripts) if scripts.status == Status::True => false,
         // The records are read again after each failover. The last verdict holds meanwhile, unless it is that of an earlier cluster.
         _ => {
             let own = references.live_config.as_ref().filter(|live| cluster.metadata.uid.as_ref() == Some(&live.uid));

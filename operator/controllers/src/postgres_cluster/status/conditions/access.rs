@@ -3,6 +3,7 @@
 use pgherd_crds::{Reason, v1alpha1::conditions::ACCESSIBLE};
 
 use super::{Draft, StatusInput, name_some};
+use crate::condition::Status;
 
 /// None where nothing is known to be closed: it is worth no line then.
 pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
@@ -15,11 +16,11 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
             "the application's database {name:?} was dropped. kubectl pgherd look finds the drop, and can undo it. The next restart or \
              failover creates an empty database of this name"
         );
-        return Some(Draft::new(ACCESSIBLE, "False", Reason::DatabaseDropped, message));
+        return Some(Draft::new(ACCESSIBLE, Status::False, Reason::DatabaseDropped, message));
     }
     if let Some(error) = primary.and_then(|primary| primary.health.housekeeping_error.as_ref()) {
         let message = format!("the primary serves, but its roles or databases are incomplete: {error}");
-        return Some(Draft::new(ACCESSIBLE, "False", Reason::HousekeepingFailed, message));
+        return Some(Draft::new(ACCESSIBLE, Status::False, Reason::HousekeepingFailed, message));
     }
     let found = primary.and_then(|primary| Some((primary.closed_databases.as_ref()?, primary.closed_roles.as_ref()?)));
     let Some((databases, roles)) = found else {
@@ -45,7 +46,7 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
         ));
     }
     let reason = if databases.is_empty() { Reason::Md5Passwords } else { Reason::LocaleMissing };
-    (!texts.is_empty()).then(|| Draft::new(ACCESSIBLE, "False", reason, texts.join("; ")))
+    (!texts.is_empty()).then(|| Draft::new(ACCESSIBLE, Status::False, reason, texts.join("; ")))
 }
 
 /// An instance refuses its agent, or all new clients.
@@ -54,10 +55,10 @@ fn find_refusal(input: &StatusInput<'_>) -> Option<Draft> {
     if let Some((pod, said)) = all().find_map(|status| Some((&status.pod, status.health.refused_session.as_ref()?))) {
         let message =
             format!("{pod} refuses pgherd, which needs the superuser postgres and the database postgres: {said}");
-        return Some(Draft::new(ACCESSIBLE, "False", Reason::SessionRefused, message));
+        return Some(Draft::new(ACCESSIBLE, Status::False, Reason::SessionRefused, message));
     }
     let full: Vec<String> = all().filter(|it| it.health.are_connections_taken).map(|it| it.pod.clone()).collect();
     let message =
         format!("all connections of {} are taken (max_connections), so new clients are refused", name_some(&full));
-    (!full.is_empty()).then(|| Draft::new(ACCESSIBLE, "False", Reason::ConnectionsTaken, message))
+    (!full.is_empty()).then(|| Draft::new(ACCESSIBLE, Status::False, Reason::ConnectionsTaken, message))
 }

@@ -10,6 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput};
+use crate::condition::Status;
 
 /// The fields of the spec that a pod takes up only with a restart begin with this if they name a Secret of the object store.
 const STORE_SECRETS: &str = "/backup/";
@@ -30,21 +31,21 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
     if input.cluster.store.is_none() {
         return Draft::new(
             ARCHIVING,
-            "Unknown",
+            Status::Unknown,
             Reason::NotConfigured,
             "no object store is configured: WAL is not archived",
         );
     }
     if input.cluster.awaits_masking {
         let message = "archiving begins when the data is proven to be masked: see the condition ScriptsCurrent";
-        return Draft::new(ARCHIVING, "Unknown", Reason::ArchivingPending, message);
+        return Draft::new(ARCHIVING, Status::Unknown, Reason::ArchivingPending, message);
     }
     let Some(archive) = input.holder_status().filter(|status| status.is_primary).map(|status| &status.archive) else {
-        let unknown = || Draft::new(ARCHIVING, "Unknown", Reason::NoPrimary, "there is no primary that archives");
+        let unknown = || Draft::new(ARCHIVING, Status::Unknown, Reason::NoPrimary, "there is no primary that archives");
         return input.published(ARCHIVING).map_or_else(unknown, Draft::kept);
     };
     if let Some(message) = find_replaced_archiver(input) {
-        return Draft::new(ARCHIVING, "False", Reason::WalDiscarded, message);
+        return Draft::new(ARCHIVING, Status::False, Reason::WalDiscarded, message);
     }
     let keepers =
         input.observed.pods.iter().filter(|pod| pod.status().is_some_and(|status| status.archive.left_over > 0));
@@ -56,7 +57,7 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
     let error = archive.last_error.as_ref().or(foreseen);
     if is_archiving_pending(input) && !archive.refused && (error.is_some() || !worked) {
         let message = "archiving begins when the instances have restarted";
-        return Draft::new(ARCHIVING, "Unknown", Reason::ArchivingPending, message);
+        return Draft::new(ARCHIVING, Status::Unknown, Reason::ArchivingPending, message);
     }
     if let Some(error) = error {
         let mut message = format!("WAL is not archived: {error}");
@@ -74,15 +75,15 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
             Some(RolloutPhase::Pending) => Reason::ArchivingNeedsRestart,
             _ => Reason::ArchiveFailing,
         };
-        return Draft::new(ARCHIVING, "False", reason, message);
+        return Draft::new(ARCHIVING, Status::False, reason, message);
     }
     if archive.is_stalled {
         let pod = input.holder_status().map_or("the primary", |primary| &primary.pod);
         let message = format!("{pod} has archived nothing for five minutes, although finished WAL is waiting");
-        return Draft::new(ARCHIVING, "False", Reason::ArchiverStalled, message);
+        return Draft::new(ARCHIVING, Status::False, Reason::ArchiverStalled, message);
     }
     if !worked {
-        return Draft::new(ARCHIVING, "Unknown", Reason::NothingArchivedYet, "no WAL segment was complete yet");
+        return Draft::new(ARCHIVING, Status::Unknown, Reason::NothingArchivedYet, "no WAL segment was complete yet");
     }
     describe_held_encryption(input).unwrap_or_else(|| describe_working(archive, &keepers))
 }
@@ -93,7 +94,7 @@ fn describe_held_encryption(input: &StatusInput<'_>) -> Option<Draft> {
     let message = format!(
         "WAL reaches the object store {how}, until a restart gives the instances the Secret of spec.backup.encryption"
     );
-    (!is_archiving_pending(input)).then(|| Draft::new(ARCHIVING, "True", Reason::EncryptionNeedsRestart, message))
+    (!is_archiving_pending(input)).then(|| Draft::new(ARCHIVING, Status::True, Reason::EncryptionNeedsRestart, message))
 }
 
 /// `keepers` are the instances that still have WAL from their time as the primary.
@@ -109,7 +110,7 @@ fn describe_working(archive: &ArchiveStatus, keepers: &str) -> Draft {
         message.push_str(&format!("; {risk}"));
     }
     let reason = if archive.window_error.is_some() { Reason::WindowUnknown } else { Reason::Archiving };
-    Draft::new(ARCHIVING, "True", reason, message)
+    Draft::new(ARCHIVING, Status::True, reason, message)
 }
 
 /// With another archiver no upload fails, because pgherd is not asked for any.
@@ -137,7 +138,7 @@ pub(super) fn store_usable(input: &StatusInput<'_>) -> Option<Draft> {
     let reason = name_fault(find_fault(&primary.archive)?);
     Some(Draft::new(
         STORE_USABLE,
-        "False",
+        Status::False,
         reason,
         "requests to the object store fail; the condition Archiving has the error",
     ))

@@ -10,6 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput};
+use crate::condition::Status;
 
 /// Only there while a change that the spec asks for was refused, has failed, or waits for another one.
 pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
@@ -32,7 +33,7 @@ pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
     let all: Vec<(Reason, String)> = ended.chain(waiting).collect();
     let ((reason, why), others) = all.split_first()?;
     let others: String = others.iter().map(|(reason, why)| format!("; {reason}: {why}")).collect();
-    Some(Draft::new(CHANGES_PROCEED, "False", *reason, format!("{why}{others}")))
+    Some(Draft::new(CHANGES_PROCEED, Status::False, *reason, format!("{why}{others}")))
 }
 
 fn name_waiting(change: Change) -> Reason {

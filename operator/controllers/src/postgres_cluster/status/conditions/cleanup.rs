@@ -4,6 +4,7 @@ use pgherd_core::{agent_api::Wraparound, postgres::quote::quote_identifier};
 use pgherd_crds::{Reason, v1alpha1::conditions::CLEANUP_PROCEEDS};
 
 use super::{Draft, StatusInput};
+use crate::condition::Status;
 
 /// Only there while it is False.
 pub(super) fn cleanup_proceeds(input: &StatusInput<'_>) -> Option<Draft> {
@@ -14,7 +15,7 @@ pub(super) fn cleanup_proceeds(input: &StatusInput<'_>) -> Option<Draft> {
     let findings: Vec<String> = danger.into_iter().chain(primary.health.cleanup_blockers.iter().cloned()).collect();
     (!findings.is_empty()).then(|| {
         let message = format!("{}: {}", primary.pod, findings.join("; "));
-        Draft::new(CLEANUP_PROCEEDS, "False", reason.unwrap_or(Reason::CleanupBlocked), message)
+        Draft::new(CLEANUP_PROCEEDS, Status::False, reason.unwrap_or(Reason::CleanupBlocked), message)
     })
 }
 

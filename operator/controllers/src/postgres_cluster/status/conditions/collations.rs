@@ -4,6 +4,7 @@ use pgherd_core::postgres::processor::{OtherProcessor, SEVERAL_KINDS, render_for
 use pgherd_crds::{Reason, v1alpha1::conditions::COLLATIONS_CURRENT};
 
 use super::{Draft, StatusInput, name_some};
+use crate::condition::Status;
 
 const REFRESH: &str = "ALTER DATABASE … REFRESH COLLATION VERSION";
 /// PostgreSQL refuses [`REFRESH`] where only one of the two images has a version.
@@ -22,7 +23,7 @@ pub(super) fn collations_current(input: &StatusInput<'_>) -> Option<Draft> {
         let refresh = if stale.iter().any(|database| database.contains("no version")) { RECORD } else { REFRESH };
         let fix = format!("REINDEX DATABASE, then {refresh}");
         let message = format!("the image sorts text differently than when the indexes of {named} were made, so queries may miss rows: run {fix}");
-        Draft::new(COLLATIONS_CURRENT, "False", Reason::ReindexNeeded, message)
+        Draft::new(COLLATIONS_CURRENT, Status::False, Reason::ReindexNeeded, message)
     });
     of_image.or_else(|| describe_other_processor(input))
 }
@@ -38,5 +39,5 @@ fn describe_other_processor(input: &StatusInput<'_>) -> Option<Draft> {
         name_some(databases),
         render_forget()
     );
-    Some(Draft::new(COLLATIONS_CURRENT, "False", Reason::ReindexNeeded, message))
+    Some(Draft::new(COLLATIONS_CURRENT, Status::False, Reason::ReindexNeeded, message))
 }

@@ -14,9 +14,12 @@ use super::{
     parameters::{name_altered, name_refused},
     volumes::name_deletion,
 };
-use crate::postgres_cluster::{
-    observe::outdated::{Outdated, find_outdated},
-    status::extensions::explain_kept,
+use crate::{
+    condition::Status,
+    postgres_cluster::{
+        observe::outdated::{Outdated, find_outdated},
+        status::extensions::explain_kept,
+    },
 };
 
 /// Whether all run with the spec as it is now; where not, what comes of it.
@@ -47,12 +50,12 @@ pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
         (true, None, Some((Reason::RestartNeeded, _)), Some(_)) => Reason::AlterSystem,
         (true, None, Some((reason, _)), _) => *reason,
         (true, None, None, Some(_)) => Reason::AlterSystem,
-        (true, None, None, None) => return Draft::new(INSTANCES_CURRENT, "True", Reason::Current, ""),
+        (true, None, None, None) => return Draft::new(INSTANCES_CURRENT, Status::True, Reason::Current, ""),
     };
     let of_volumes = volumes.map(|problem| problem.message.clone());
     let restart = restart.filter(|_| reason != Reason::AlterSystem);
     let texts = refused.into_iter().chain(of_volumes).chain(restart.map(|(_, text)| text)).chain(altered);
-    Draft::new(INSTANCES_CURRENT, "False", reason, texts.collect::<Vec<_>>().join("; "))
+    Draft::new(INSTANCES_CURRENT, Status::False, reason, texts.collect::<Vec<_>>().join("; "))
 }
 
 /// The way back from a major upgrade, for as long as there is one.

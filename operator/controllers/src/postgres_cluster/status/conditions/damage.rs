@@ -6,6 +6,7 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput};
+use crate::condition::Status;
 
 /// Only there while an instance has counted a checksum failure. The message begins with the instance to deal with first.
 pub(super) fn data_intact(input: &StatusInput<'_>, members: &[MemberStatus]) -> Option<Draft> {
@@ -24,5 +25,5 @@ pub(super) fn data_intact(input: &StatusInput<'_>, members: &[MemberStatus]) -> 
         "{}: pages have failed their checksum, and queries that read them fail. PostgreSQL's log names the files. {consequence}",
         pods.join(", ")
     );
-    Some(Draft::new(DATA_INTACT, "False", reason, message))
+    Some(Draft::new(DATA_INTACT, Status::False, reason, message))
 }

@@ -6,6 +6,7 @@ use pgherd_crds::{BackupStatus, Reason, v1alpha1::conditions::BACKUPS_KEPT};
 
 use super::{Draft, StatusInput, name_some};
 use crate::{
+    condition::Status,
     postgres_cluster::status::window::{find_place, find_reason},
     retention_rules::would_keep,
 };
@@ -26,6 +27,6 @@ pub(super) fn backups_kept(input: &StatusInput<'_>) -> Option<Draft> {
              delete these Backup objects",
             name_some(&names)
         );
-        Draft::new(BACKUPS_KEPT, "False", Reason::BackupGone, message)
+        Draft::new(BACKUPS_KEPT, Status::False, Reason::BackupGone, message)
     })
 }

@@ -7,6 +7,7 @@ use pgherd_core::{
 use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::HISTORY_COMPLETE};
 
 use super::{Draft, StatusInput};
+use crate::condition::Status;
 
 /// So many branches are described.
 const DESCRIBED: usize = 3;
@@ -70,7 +71,7 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
         sentences.join(". "),
         keys::DISMISS_LOST_COMMITS
     );
-    Some(Draft::new(HISTORY_COMPLETE, "False", Reason::CommitsLost, message))
+    Some(Draft::new(HISTORY_COMPLETE, Status::False, Reason::CommitsLost, message))
 }
 
 fn describe(cluster: &str, has_store: bool, (branch, place): Finding<'_>) -> String {

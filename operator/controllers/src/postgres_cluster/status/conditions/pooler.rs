@@ -10,7 +10,10 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput, Why};
-use crate::postgres_cluster::{build::pooler::pooler_name, validate::ValidatedPooler};
+use crate::{
+    condition::Status,
+    postgres_cluster::{build::pooler::pooler_name, validate::ValidatedPooler},
+};
 
 /// None where no pooler is to run. Unknown until the first pod of each is ready, or Kubernetes has given up on that.
 pub(super) fn pooler_available(input: &StatusInput<'_>) -> Option<Draft> {
@@ -24,13 +27,13 @@ fn find_unavailable(input: &StatusInput<'_>, pooler: &ValidatedPooler) -> Option
     let seen = input.observed.poolers.get(&pooler.target).cloned().unwrap_or_default();
     // The spec may just have asked for a second pooler.
     let is_new = input.published(POOLER_AVAILABLE).is_none_or(|known| {
-        known.status == "Unknown"
-            || (known.status == "True" && known.observed_generation != Some(input.cluster.generation))
+        known.status == Status::Unknown
+            || (known.status == Status::True && known.observed_generation != Some(input.cluster.generation))
     });
     let (status, reason) = match (&seen.problem, seen.serves) {
         (None, true) => return None,
-        (None, false) if is_new => ("Unknown", Reason::PoolerStarting),
-        _ => ("False", Reason::PoolerFailing),
+        (None, false) if is_new => (Status::Unknown, Reason::PoolerStarting),
+        _ => (Status::False, Reason::PoolerFailing),
     };
     let name = pooler_name(&input.cluster.name, pooler.target);
     let message = format!("Deployment {name}: {}", seen.problem.as_deref().unwrap_or("no pod is ready"));
@@ -51,20 +54,20 @@ pub(super) fn pooler_secure(input: &StatusInput<'_>) -> Option<Draft> {
             "{flawed}. There a client can run SQL as another role (CVE-2026-145683). Set its image to one with PgBouncer 1.26.2 or \
              later, or use the mode Session for clients that you don't trust"
         );
-        Draft::new(POOLER_SECURE, "False", Reason::PoolerVulnerable, message)
+        Draft::new(POOLER_SECURE, Status::False, Reason::PoolerVulnerable, message)
     })
 }
 
 /// PgBouncer's pods are ready also while every login fails. The primary's agent tries the lookup that each login needs.
 fn judge_logins(input: &StatusInput<'_>) -> Draft {
-    let serving = || Draft::new(POOLER_AVAILABLE, "True", Reason::Serving, "");
+    let serving = || Draft::new(POOLER_AVAILABLE, Status::True, Reason::Serving, "");
     let Some(primary) = input.holder_status() else {
         let known = input.published(POOLER_AVAILABLE).filter(|known| known.reason == Reason::PoolerLoginFails);
         return known.map_or_else(serving, Draft::kept);
     };
     primary.health.pooler_login_error.as_ref().map_or_else(serving, |error| {
         let message = format!("the poolers can't look up passwords on {}, so they refuse logins: {error}", primary.pod);
-        Draft::new(POOLER_AVAILABLE, "False", Reason::PoolerLoginFails, message)
+        Draft::new(POOLER_AVAILABLE, Status::False, Reason::PoolerLoginFails, message)
     })
 }
 

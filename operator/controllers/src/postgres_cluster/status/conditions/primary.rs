@@ -10,13 +10,16 @@ use pgherd_crds::{
 };
 
 use super::{Draft, RETIRED, StatusInput, cleanup::cleanup_proceeds, said, serving, slowness::explain_stall};
-use crate::postgres_cluster::{decide::changes::hibernation::was_asleep, observe::ObservedPod};
+use crate::{
+    condition::Status,
+    postgres_cluster::{decide::changes::hibernation::was_asleep, observe::ObservedPod},
+};
 
 /// A replica that connects again within so many milliseconds is not reported.
 const TOLERATED_WAIT_MS: u64 = 3_000;
 
 pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
-    let unavailable = |reason: Reason, message: String| Draft::new(PRIMARY_AVAILABLE, "False", reason, message);
+    let unavailable = |reason: Reason, message: String| Draft::new(PRIMARY_AVAILABLE, Status::False, reason, message);
     if input.cluster.retired && input.cluster.instances == 0 {
         return unavailable(Reason::Retired, RETIRED.to_owned());
     }
@@ -49,7 +52,7 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
         }
         return Draft::new(
             PRIMARY_AVAILABLE,
-            "True",
+            Status::True,
             Reason::Serving,
             format!("{} serves as primary of term {}", holder.pod, register.term),
         );

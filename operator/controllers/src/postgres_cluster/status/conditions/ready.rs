@@ -16,7 +16,7 @@ use super::{
     volumes::{name_deletion, volumes_stay},
     why,
 };
-use crate::postgres_cluster::validate::InstancesKept;
+use crate::{condition::Status, postgres_cluster::validate::InstancesKept};
 
 /// The conditions that have a part in it.
 pub(super) struct Parts<'a> {
@@ -30,7 +30,7 @@ pub(super) struct Parts<'a> {
 pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
     let is_refused = |status: &InstanceStatus| status.is_primary && status.archive.refused;
     if input.cluster.retired {
-        return Draft::new(READY, "True", Reason::Retired, RETIRED);
+        return Draft::new(READY, Status::True, Reason::Retired, RETIRED);
     }
     let (reason, more) = if input.cluster.instances == 0 {
         (Reason::Hibernated, "")
@@ -47,7 +47,7 @@ pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
     } else {
         (Reason::Ready, "")
     };
-    Draft::new(READY, "True", reason, serving(input.wanted_instances()) + more)
+    Draft::new(READY, Status::True, reason, serving(input.wanted_instances()) + more)
 }
 
 /// What keeps a cluster from hibernating.
@@ -66,7 +66,7 @@ pub(super) fn find_unready(input: &StatusInput<'_>, parts: &Parts<'_>) -> Option
         .or_else(|| parts.stalled.cloned())
         .or_else(|| find_held_scale_down(input))
         .or_else(|| Some(why(Reason::Updating, rollout?.message.clone().unwrap_or_default())))
-        .or_else(|| (parts.replicas.status != "True").then(|| of_pod.unwrap_or_else(|| parts.replicas.why())))
+        .or_else(|| (parts.replicas.status != Status::True).then(|| of_pod.unwrap_or_else(|| parts.replicas.why())))
         .or_else(|| find_unsettled_voters(input))
         .or_else(|| find_extra_instances(input))
         .or_else(|| find_coming_stop(input))
@@ -112,9 +112,9 @@ pub(super) fn find_unrouted(input: &StatusInput<'_>) -> Option<Why> {
 
 /// That clients can't write comes before its cause, but for a cluster that has no database yet.
 fn find_outage(input: &StatusInput<'_>, parts: &Parts<'_>, cause: Option<&Why>) -> Option<Why> {
-    let outage = match (parts.blocked.status.as_str(), parts.primary.status.as_str()) {
-        ("True", _) => why(Reason::FailoverBlocked, &parts.blocked.message),
-        (_, "True") => return None,
+    let outage = match (parts.blocked.status, parts.primary.status) {
+        (Status::True, _) => why(Reason::FailoverBlocked, &parts.blocked.message),
+        (_, Status::True) => return None,
         _ => parts.primary.why().and(input.note().as_deref()),
     };
     let has_database = input.observed.register().is_some_and(|register| register.system_id.is_some());

@@ -10,7 +10,10 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput};
-use crate::postgres_cluster::{observe::ObservedPod, status::health::find_lag};
+use crate::{
+    condition::Status,
+    postgres_cluster::{observe::ObservedPod, status::health::find_lag},
+};
 
 pub(super) fn replicas_ready(input: &StatusInput<'_>, members: &[MemberStatus]) -> Draft {
     let wanted = input.wanted_instances().saturating_sub(1) as usize;
@@ -24,7 +27,7 @@ pub(super) fn replicas_ready(input: &StatusInput<'_>, members: &[MemberStatus]) 
             1 => "1 replica streams from the primary".to_owned(),
             _ => format!("{wanted} replicas stream from the primary"),
         };
-        return Draft::new(REPLICAS_READY, "True", Reason::Streaming, message);
+        return Draft::new(REPLICAS_READY, Status::True, Reason::Streaming, message);
     }
     let states: Vec<String> = others
         .iter()
@@ -40,7 +43,7 @@ pub(super) fn replicas_ready(input: &StatusInput<'_>, members: &[MemberStatus]) 
     let is_locked_out = others.iter().filter_map(|pod| pod.status()).any(|status| status.health.lockout.is_some());
     let verb = if is_locked_out { "serve reads" } else { "stream from the primary" };
     let message = format!("{} of {wanted} replicas {verb}; {}", streaming.len(), states.join("; "));
-    Draft::new(REPLICAS_READY, "False", Reason::NotStreaming, message.trim_end_matches("; "))
+    Draft::new(REPLICAS_READY, Status::False, Reason::NotStreaming, message.trim_end_matches("; "))
 }
 
 /// Replicas that stream and still serve old data. The message leaves the lag to `status.members`, where it is renewed in steps.
@@ -57,7 +60,7 @@ fn find_stale(input: &StatusInput<'_>, streaming: &[&ObservedPod]) -> Option<Dra
     stale.sort_by_key(|(_, lag)| !lag.is_stalled);
     let reason = if stale.first()?.1.is_stalled { Reason::ReplayStalled } else { Reason::ReplicaBehind };
     let texts: Vec<String> = stale.iter().map(|(status, lag)| describe_stale(input, status, *lag)).collect();
-    Some(Draft::new(REPLICAS_READY, "False", reason, texts.join("; ")))
+    Some(Draft::new(REPLICAS_READY, Status::False, reason, texts.join("; ")))
 }
 
 fn describe_stale(input: &StatusInput<'_>, status: &InstanceStatus, lag: ReplicaLag) -> String {
@@ -86,6 +89,6 @@ pub(super) fn find_ignored_limit(input: &StatusInput<'_>) -> Option<Draft> {
             "spec.services.maxReplicaLag takes effect on {} after a restart, which brings the current version of pgherd",
             pods.join(", ")
         );
-        Draft::new(SPEC_FOLLOWED, "False", Reason::RestartNeeded, message)
+        Draft::new(SPEC_FOLLOWED, Status::False, Reason::RestartNeeded, message)
     })
 }

@@ -4,6 +4,7 @@ use k8s_openapi::api::core::v1::ResourceRequirements;
 use pgherd_crds::{Reason, v1alpha1::conditions::RESOURCES_REQUESTED};
 
 use super::{Draft, StatusInput};
+use crate::condition::Status;
 
 /// Only there while a request is missing. Kubernetes takes a limit for the request, and a LimitRange may give the pods their requests.
 pub(super) fn resources_requested(input: &StatusInput<'_>) -> Option<Draft> {
@@ -17,6 +18,6 @@ pub(super) fn resources_requested(input: &StatusInput<'_>) -> Option<Draft> {
             "spec.resources.requests has no {}, so the instances are the first to slow down or be evicted on a busy node",
             missing.join(" and no ")
         );
-        Draft::new(RESOURCES_REQUESTED, "False", Reason::NoResourceRequests, message)
+        Draft::new(RESOURCES_REQUESTED, Status::False, Reason::NoResourceRequests, message)
     })
 }

@@ -8,7 +8,7 @@ use pgherd_core::{
 use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::RESTORED_ON_CREATE};
 
 use super::{Draft, StatusInput, Why, backup_healthy, why};
-use crate::postgres_cluster::status::window::restorable_window;
+use crate::{condition::Status, postgres_cluster::status::window::restorable_window};
 
 /// A hibernation waits this long for an object store that does not take its note.
 const NOTE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -61,12 +61,12 @@ pub(super) fn restored_on_create(input: &StatusInput<'_>) -> Option<Draft> {
         Some(Standing::Serving | Standing::Unknown(_))
             if restorable_window(input).is_none_or(|window| window.earliest_backup.is_none()) =>
         {
-            backup_healthy(input).why().into_draft(RESTORED_ON_CREATE, "False")
+            backup_healthy(input).why().into_draft(RESTORED_ON_CREATE, Status::False)
         }
         Some(Standing::Unknown(error)) => failing(Reason::RecordNotWritten, error),
         Some(Standing::Serving) => Draft::new(
             RESTORED_ON_CREATE,
-            "True",
+            Status::True,
             Reason::RestoredOnCreate,
             "if this cluster is lost, the same manifest restores its database",
         ),
@@ -94,7 +94,7 @@ fn judge_rest(input: &StatusInput<'_>, standing: Option<&Standing>) -> Draft {
     if standing == Some(&Standing::Resting) {
         return Draft::new(
             RESTORED_ON_CREATE,
-            "True",
+            Status::True,
             Reason::RestNoted,
             "this cluster stops on purpose, so a new one asks before it restores this database",
         );
@@ -113,12 +113,12 @@ fn judge_rest(input: &StatusInput<'_>, standing: Option<&Standing>) -> Draft {
     }
     Draft::new(
         RESTORED_ON_CREATE,
-        "Unknown",
+        Status::Unknown,
         Reason::NotingRest,
         "the primary notes in the object store that it stops on purpose",
     )
 }
 
 fn failing(reason: Reason, message: impl Into<String>) -> Draft {
-    Draft::new(RESTORED_ON_CREATE, "False", reason, message)
+    Draft::new(RESTORED_ON_CREATE, Status::False, reason, message)
 }

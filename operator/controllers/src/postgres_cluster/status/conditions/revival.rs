@@ -4,7 +4,10 @@ use pgherd_core::agent_api::TokenFate;
 use pgherd_crds::{Reason, v1alpha1::conditions::SOLE_WRITER};
 
 use super::{Draft, StatusInput};
-use crate::postgres_cluster::decide::revival::{Revival, list_fates};
+use crate::{
+    condition::Status,
+    postgres_cluster::decide::revival::{Revival, list_fates},
+};
 
 /// Only there until the user has dismissed it.
 pub(super) fn sole_writer(input: &StatusInput<'_>) -> Option<Draft> {
@@ -21,5 +24,5 @@ pub(super) fn sole_writer(input: &StatusInput<'_>) -> Option<Draft> {
     if let Some(TokenFate::Unknown(why)) = list_fates(input.observed).next() {
         message.push_str(&format!(". The token could not be taken back in the archive: {why}"));
     }
-    Some(Draft::new(SOLE_WRITER, "False", Reason::RetirementUndone, message))
+    Some(Draft::new(SOLE_WRITER, Status::False, Reason::RetirementUndone, message))
 }

@@ -4,7 +4,7 @@ use pgherd_core::postgres::roles::RoleProblem;
 use pgherd_crds::{Reason, v1alpha1::conditions::ROLES_CURRENT};
 
 use super::{Draft, StatusInput, Why};
-use crate::context::roles::Verdict;
+use crate::{condition::Status, context::roles::Verdict};
 
 /// None where the spec has no roles and the application's own is fine.
 pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {
@@ -13,11 +13,11 @@ pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {
     let found = input.roles.filter(|found| found.roles == cluster.roles && found.term == term);
     // It outlasts a restart of the operator, and a primary that does not answer.
     let known = input.published(ROLES_CURRENT).filter(|known| {
-        known.status != "Unknown"
+        known.status != Status::Unknown
             && known.observed_generation == Some(cluster.generation)
             && cluster.status.term == term
     });
-    let pending = |message: String| Draft::new(ROLES_CURRENT, "Unknown", Reason::RolesPending, message);
+    let pending = |message: String| Draft::new(ROLES_CURRENT, Status::Unknown, Reason::RolesPending, message);
     let waits = "waiting for the primary to apply spec.roles";
     let draft = match (found.map(|found| (&found.verdict, &found.missing_secrets)), known) {
         (Some((Verdict::Done(problems), missing_secrets)), _) => describe(problems, missing_secrets),
@@ -27,17 +27,17 @@ pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {
         }
         (None, None) => pending(waits.to_owned()),
     };
-    (!cluster.roles.is_empty() || draft.is(ROLES_CURRENT, "False")).then_some(draft)
+    (!cluster.roles.is_empty() || draft.is(ROLES_CURRENT, Status::False)).then_some(draft)
 }
 
 fn describe(problems: &[RoleProblem], missing_secrets: &[String]) -> Draft {
     let texts: Vec<String> = problems.iter().map(|problem| format!("{}: {}", problem.role, problem.message)).collect();
     match (problems, missing_secrets) {
-        ([], _) => Draft::new(ROLES_CURRENT, "True", Reason::Current, ""),
-        (_, []) => Draft::new(ROLES_CURRENT, "False", Reason::RoleRefused, texts.join("; ")),
+        ([], _) => Draft::new(ROLES_CURRENT, Status::True, Reason::Current, ""),
+        (_, []) => Draft::new(ROLES_CURRENT, Status::False, Reason::RoleRefused, texts.join("; ")),
         _ => {
             let message = format!("there is no Secret {} yet; {}", missing_secrets.join(", "), texts.join("; "));
-            Draft::new(ROLES_CURRENT, "False", Reason::RoleSecretMissing, message)
+            Draft::new(ROLES_CURRENT, Status::False, Reason::RoleSecretMissing, message)
         }
     }
 }

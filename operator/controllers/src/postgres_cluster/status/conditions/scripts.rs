@@ -4,7 +4,10 @@ use pgherd_core::agent_api::Bootstrap;
 use pgherd_crds::{Reason, v1alpha1::conditions::SCRIPTS_CURRENT};
 
 use super::{Draft, StatusInput, Why, recovery_skipped, why};
-use crate::context::scripts::{Masking, ScriptsState};
+use crate::{
+    condition::Status,
+    context::scripts::{Masking, ScriptsState},
+};
 
 /// None if the spec has no scripts.
 pub(super) fn scripts_current(input: &StatusInput<'_>) -> Option<Draft> {
@@ -13,15 +16,15 @@ pub(super) fn scripts_current(input: &StatusInput<'_>) -> Option<Draft> {
     let term = input.observed.register().map(|register| register.term.0);
     let found = input.scripts.filter(|found| found.scripts == cluster.scripts && found.term == term);
     let known = input.published(SCRIPTS_CURRENT).filter(|known| {
-        known.status != "Unknown"
+        known.status != Status::Unknown
             && known.observed_generation == Some(cluster.generation)
             && cluster.status.term == term
     });
-    let unknown = |reason, message: String| Draft::new(SCRIPTS_CURRENT, "Unknown", reason, message);
+    let unknown = |reason, message: String| Draft::new(SCRIPTS_CURRENT, Status::Unknown, reason, message);
     let waits = "waiting for the primary to run spec.scripts";
     Some(match (found.map(|found| &found.state), known) {
         (Some(ScriptsState::Done { outdated, masking }), _) => judge_done(input, outdated, masking),
-        (Some(ScriptsState::Failed(why)), _) => Draft::new(SCRIPTS_CURRENT, "False", Reason::ScriptFailed, why),
+        (Some(ScriptsState::Failed(why)), _) => Draft::new(SCRIPTS_CURRENT, Status::False, Reason::ScriptFailed, why),
         (Some(ScriptsState::Running(script)), _) => unknown(Reason::ScriptsPending, format!("{script} is running")),
         (Some(ScriptsState::Postponed), _) => {
             unknown(Reason::ScriptsPostponed, "spec.scripts waits until the migration has ended".to_owned())
@@ -48,7 +51,7 @@ fn judge_done(input: &StatusInput<'_>, outdated: &[String], masking: &Masking) -
              should be a masked copy, delete it and its PersistentVolumeClaims, and apply it again. Otherwise remove spec.bootstrap",
             missed.join(", ")
         );
-        return Draft::new(SCRIPTS_CURRENT, "False", Reason::CopyNotMasked, message);
+        return Draft::new(SCRIPTS_CURRENT, Status::False, Reason::CopyNotMasked, message);
     }
     let unerased = masking.unerased.iter().map(|name| {
         format!("an earlier pgherd made this copy, so its statistics, files and backups may hold the values that {name} removes")
@@ -64,7 +67,7 @@ fn judge_done(input: &StatusInput<'_>, outdated: &[String], masking: &Masking) -
     });
     let remarks: Vec<String> = unerased.chain(changed).chain(of_this_copy).chain(of_copies).chain(staying).collect();
     let reason = if masking.unerased.is_empty() { Reason::Current } else { Reason::OldValuesRemain };
-    Draft::new(SCRIPTS_CURRENT, "True", reason, remarks.join("; "))
+    Draft::new(SCRIPTS_CURRENT, Status::True, reason, remarks.join("; "))
 }
 
 /// A cluster is not Ready before its scripts have run. A suspended one would wait for ever.

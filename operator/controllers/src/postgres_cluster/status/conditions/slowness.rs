@@ -7,7 +7,7 @@ use pgherd_core::{
 use pgherd_crds::{Reason, v1alpha1::conditions::RESPONSIVE};
 
 use super::{Draft, StatusInput};
-use crate::postgres_cluster::status::input::TOLERATED_SILENCE_MS;
+use crate::{condition::Status, postgres_cluster::status::input::TOLERATED_SILENCE_MS};
 
 /// Only there while an instance is slow. Its `lastTransitionTime` says since when.
 pub(super) fn responsive(input: &StatusInput<'_>) -> Option<Draft> {
@@ -26,7 +26,7 @@ pub(super) fn responsive(input: &StatusInput<'_>) -> Option<Draft> {
         false => Reason::SlowPostgres,
     };
     let sentences: Vec<String> = slow.iter().map(|(pod, part)| format!("{pod} is slow: {part}")).collect();
-    (!sentences.is_empty()).then(|| Draft::new(RESPONSIVE, "False", reason, sentences.join("; ")))
+    (!sentences.is_empty()).then(|| Draft::new(RESPONSIVE, Status::False, reason, sentences.join("; ")))
 }
 
 /// Why the primary takes no commits and what happens next, if it is stalled.

@@ -4,6 +4,7 @@ use pgherd_core::{agent_api::Feature, postgres::hba::list_changed_rules};
 use pgherd_crds::{Reason, v1alpha1::conditions::SPEC_FOLLOWED};
 
 use super::{Draft, StatusInput, name_some, of_problems, replicas::find_ignored_limit};
+use crate::condition::Status;
 
 /// Only there while it is False. The first finding gives the reason, and the message has all of them.
 pub(super) fn spec_followed(input: &StatusInput<'_>) -> Option<Draft> {
@@ -31,5 +32,5 @@ fn find_changing_rules(input: &StatusInput<'_>) -> Option<Draft> {
         rules.join(", ")
     );
     (!pods.is_empty() && !rules.is_empty())
-        .then(|| Draft::new(SPEC_FOLLOWED, "False", Reason::RulesAwaitRestart, message))
+        .then(|| Draft::new(SPEC_FOLLOWED, Status::False, Reason::RulesAwaitRestart, message))
 }

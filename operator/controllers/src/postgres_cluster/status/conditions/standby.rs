@@ -13,7 +13,7 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput, Why, parameters::name_refused, ready::find_pod_problem, why};
-use crate::postgres_cluster::observe::outdated::is_outdated_follower;
+use crate::{condition::Status, postgres_cluster::observe::outdated::is_outdated_follower};
 
 /// After the source has stopped, clients wait until this WAL is replayed.
 const MAX_READY_LAG: u64 = 128 << 20;
@@ -22,8 +22,10 @@ const MAX_READY_LAG: u64 = 128 << 20;
 pub(super) fn build_replacements(input: &StatusInput<'_>, members: &[MemberStatus]) -> Vec<Draft> {
     let is_promoting = input.standby_phase() == Some(StandbyPhase::Promoting);
     let waits = |type_, what: &str| match input.cluster.store {
-        Some(_) => Draft::new(type_, "Unknown", Reason::Standby, format!("a standby {what} only after its promotion")),
-        None => Draft::new(type_, "Unknown", Reason::NotConfigured, "no object store of its own is configured"),
+        Some(_) => {
+            Draft::new(type_, Status::Unknown, Reason::Standby, format!("a standby {what} only after its promotion"))
+        }
+        None => Draft::new(type_, Status::Unknown, Reason::NotConfigured, "no object store of its own is configured"),
     };
     let mut all = vec![waits(ARCHIVING, "archives WAL"), waits(BACKUP_HEALTHY, "has backups")];
     // The usual conditions say that it hibernates.
@@ -32,12 +34,12 @@ pub(super) fn build_replacements(input: &StatusInput<'_>, members: &[MemberStatu
     }
     all.extend([
         match is_promoting {
-            true => Draft::new(PRIMARY_AVAILABLE, "False", Reason::Promoting, "the standby is being promoted"),
-            false => Draft::new(PRIMARY_AVAILABLE, "False", Reason::Standby, "a standby takes no writes"),
+            true => Draft::new(PRIMARY_AVAILABLE, Status::False, Reason::Promoting, "the standby is being promoted"),
+            false => Draft::new(PRIMARY_AVAILABLE, Status::False, Reason::Standby, "a standby takes no writes"),
         },
         match find_not_serving(input, members) {
-            Some(why) => why.into_draft(REPLICAS_READY, "False"),
-            None => Draft::new(REPLICAS_READY, "True", Reason::Standby, "all instances serve reads"),
+            Some(why) => why.into_draft(REPLICAS_READY, Status::False),
+            None => Draft::new(REPLICAS_READY, Status::True, Reason::Standby, "all instances serve reads"),
         },
         instances_current(input),
     ]);
@@ -60,7 +62,7 @@ pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
         1 => "1 instance serves reads".to_owned(),
         instances => format!("{instances} instances serve reads"),
     };
-    Draft::new(READY, "True", Reason::Standby, message)
+    Draft::new(READY, Status::True, Reason::Standby, message)
 }
 
 fn find_not_serving(input: &StatusInput<'_>, members: &[MemberStatus]) -> Option<Why> {
@@ -86,12 +88,12 @@ pub(super) fn standby(input: &StatusInput<'_>) -> Draft {
     let followers = input.observed.pods.iter().filter_map(|pod| Some((pod, pod.status()?.follower.as_ref()?)));
     let troubles = followers.filter_map(|(pod, follower)| Some((&pod.name, follower.trouble.as_ref()?)));
     if let Some((pod, trouble)) = troubles.min_by_key(|(_, trouble)| trouble.kind) {
-        return Draft::new(STANDBY, "False", name_trouble(trouble.kind), format!("{pod}: {}", trouble.message));
+        return Draft::new(STANDBY, Status::False, name_trouble(trouble.kind), format!("{pod}: {}", trouble.message));
     }
     if input.plan.stalled.as_ref().is_some_and(|stall| stall.reason == Reason::LeaseLeftOver)
         || input.ready_instances() == 0
     {
-        return Draft::new(STANDBY, "Unknown", Reason::Waiting, "no instance follows the source at present");
+        return Draft::new(STANDBY, Status::Unknown, Reason::Waiting, "no instance follows the source at present");
     }
     let mut message = match &input.cluster.bootstrap {
         Bootstrap::Recovery { from, .. } => {
@@ -106,7 +108,7 @@ pub(super) fn standby(input: &StatusInput<'_>) -> Draft {
             input.cluster.awaits_promotion.join(", ")
         ));
     }
-    Draft::new(STANDBY, "True", Reason::Following, message)
+    Draft::new(STANDBY, Status::True, Reason::Following, message)
 }
 
 /// Only for the standby of a running server. The condition `Standby` reports the troubles of the following.
@@ -118,7 +120,7 @@ pub(super) fn ready_to_take_over(input: &StatusInput<'_>) -> Option<Draft> {
     {
         return Some(Draft::new(
             READY_TO_TAKE_OVER,
-            "False",
+            Status::False,
             Reason::TakeOverBlocked,
             found.obstacles.join(". Also, "),
         ));
@@ -131,11 +133,11 @@ pub(super) fn ready_to_take_over(input: &StatusInput<'_>) -> Option<Draft> {
     Some(if ready < wanted as usize {
         let message =
             format!("{ready} of {wanted} instances have caught up with the source and have checked their data");
-        Draft::new(READY_TO_TAKE_OVER, "Unknown", Reason::Waiting, message)
+        Draft::new(READY_TO_TAKE_OVER, Status::Unknown, Reason::Waiting, message)
     } else {
         Draft::new(
             READY_TO_TAKE_OVER,
-            "True",
+            Status::True,
             Reason::ReadyToTakeOver,
             "read status.standby.differences before you stop the source",
         )
@@ -160,7 +162,7 @@ fn name_trouble(kind: TroubleKind) -> Reason {
 
 fn instances_current(input: &StatusInput<'_>) -> Draft {
     let (cluster, observed) = (input.cluster, input.observed);
-    let not_current = |reason, message: String| Draft::new(INSTANCES_CURRENT, "False", reason, message);
+    let not_current = |reason, message: String| Draft::new(INSTANCES_CURRENT, Status::False, reason, message);
     let outdated = observed.pods.iter().filter(|pod| is_outdated_follower(observed, pod));
     let (outdated, refused) =
         (outdated.map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(", "), name_refused(input));
@@ -181,6 +183,6 @@ fn instances_current(input: &StatusInput<'_>) -> Draft {
     } else if observed.pods.iter().any(|pod| pod.volume_change.is_some()) {
         not_current(Reason::UpdatePending, "the change of the volumes waits for the promotion".to_owned())
     } else {
-        Draft::new(INSTANCES_CURRENT, "True", Reason::Current, "")
+        Draft::new(INSTANCES_CURRENT, Status::True, Reason::Current, "")
     }
 }

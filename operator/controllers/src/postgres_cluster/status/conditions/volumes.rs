@@ -7,9 +7,12 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput};
-use crate::postgres_cluster::{
-    decide::changes::claims::{find_indispensable, name_way_out},
-    observe::ObservedPod,
+use crate::{
+    condition::Status,
+    postgres_cluster::{
+        decide::changes::claims::{find_indispensable, name_way_out},
+        observe::ObservedPod,
+    },
 };
 
 const RAISE: &str = "Raise spec.storage.size or spec.walStorage.size (with autoGrow, its maxSize), or delete data";
@@ -27,7 +30,7 @@ pub(super) fn volumes_have_room(input: &StatusInput<'_>) -> Option<Draft> {
         let fix = if names.iter().all(|pod| input.observed.growing.contains(*pod)) { GROWING } else { RAISE };
         let message =
             format!("the volume is nearly full on {}: writes fail when no space is left. {fix}", names.join(", "));
-        Draft::new(VOLUMES_HAVE_ROOM, "False", Reason::VolumeNearlyFull, message)
+        Draft::new(VOLUMES_HAVE_ROOM, Status::False, Reason::VolumeNearlyFull, message)
     })
 }
 
@@ -50,7 +53,7 @@ pub(super) fn volumes_stay(input: &StatusInput<'_>) -> Option<Draft> {
         Some(primary) => advise_on_primary(input, primary),
         None => advise_on_replicas(input, &pods),
     };
-    Some(Draft::new(VOLUMES_STAY, "False", reason, format!("{fact}. {advice}")))
+    Some(Draft::new(VOLUMES_STAY, Status::False, reason, format!("{fact}. {advice}")))
 }
 
 /// Whether the primary's data is at risk, or only that of replicas.
