@@ -10,7 +10,7 @@ use pgherd_backup::{
     wal::{missing_segments, validate_owner},
 };
 use pgherd_core::{
-    agent_api::{Phase, ReplicaSourcePolicy, SourceReport},
+    agent_api::{DataSource, Phase, ReplicaSourcePolicy, SourceReport},
     backup::{
         chain::resolve_chain,
         record::{BackupLocation, BackupRecord, ClusterLocation},
@@ -199,7 +199,7 @@ async fn choose_source(
         Source::Instance { reason } => Err(reason),
         Source::Backup { id, reason, wal_bytes, copy_bytes } => {
             let report = SourceReport {
-                source: "backup".to_owned(),
+                source: DataSource::Backup,
                 from: id.clone(),
                 reason,
                 wal_bytes: Some(wal_bytes),
@@ -263,7 +263,7 @@ async fn copy_instance(agent: &Agent, upstream: &Upstream, reason: String) -> Re
     agent.board.set_phase(Phase::Cloning, format!("copying {}: {reason}", upstream.pod));
     let bytes = agent.server.postgres.copy(upstream, watch_progress(&agent.board)).await?;
     Ok(SourceReport {
-        source: "instance".to_owned(),
+        source: DataSource::Instance,
         from: upstream.pod.clone(),
         reason,
         copy_bytes: Some(bytes),

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use pgherd_core::{
-    agent_api::{Phase, SourceReport},
+    agent_api::{DataSource, Phase, SourceReport},
     cluster::{
         register::Register,
         removal::commits::{Dispensable, Whereabouts, prove_dispensable},
@@ -289,7 +289,7 @@ async fn rewind_or_copy(
 
 fn report(agent: &Agent, pod: &str, started: Instant) {
     let source = SourceReport {
-        source: "rewind".to_owned(),
+        source: DataSource::Rewind,
         from: pod.to_owned(),
         reason: format!("this data directory held WAL that is not on the history of {pod}"),
         took_ms: u64::try_from(started.elapsed().as_millis()).ok(),

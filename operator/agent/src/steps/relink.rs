@@ -3,7 +3,7 @@
 use std::{fs, io::Write, path::Path};
 
 use pgherd_core::{
-    agent_api::{Phase, SourceReport},
+    agent_api::{DataSource, Phase, SourceReport},
     postgres::lsn::Lsn,
 };
 
@@ -45,7 +45,7 @@ pub(super) async fn relink(
     };
     move_next_version_in(layout)?;
     Ok(Ok(SourceReport {
-        source: "upgrade".to_owned(),
+        source: DataSource::Upgrade,
         reason: "it kept its tables, and got the catalogs from the upgraded primary".to_owned(),
         copy_bytes: Some(bytes),
         ..SourceReport::default()

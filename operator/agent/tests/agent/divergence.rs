@@ -11,7 +11,10 @@ use crate::support::{
     },
 };
 use pgherd_agent::{lease::store::MemoryRegister, steps::seal::seal};
-use pgherd_core::{agent_api::InstanceStatus, cluster::register::Term};
+use pgherd_core::{
+    agent_api::{DataSource, InstanceStatus},
+    cluster::register::Term,
+};
 use tokio::time::{Instant, sleep};
 
 /// The replica leads term 2, and the former primary has a row of its own.
@@ -43,7 +46,7 @@ async fn the_divergent_tail_is_kept_in_the_store_and_still_shown_after_a_restart
     diverge(&cluster, &first, &second).await;
     let is_saved = |status: &InstanceStatus| status.divergent.as_ref().is_some_and(|tail| tail.is_archived);
     let back = wait_for(&first, "a replica", |status| streams(status) && is_saved(status)).await;
-    assert_eq!(back.source.unwrap().source, "rewind");
+    assert_eq!(back.source.unwrap().source, DataSource::Rewind);
     assert_eq!(count(&first).await, 0, "a row that nobody else had is still there");
 
     let tail = back.divergent.unwrap();
@@ -119,7 +122,7 @@ async fn a_rewind_that_was_cut_off_leads_to_a_new_copy_and_the_old_data_stays_un
     let again = cluster.start("c-0", "uid-0");
     let back = wait_for(&again, "a replica", streams).await;
     let source = back.source.unwrap();
-    assert_eq!(source.source, "instance");
+    assert_eq!(source.source, DataSource::Instance);
     assert!(source.reason.starts_with("pg_rewind was interrupted"), "{}", source.reason);
     assert_eq!(count(&again).await, 0);
     wait_without_aside(&again).await;

@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Command};
 
 use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister};
 use pgherd_core::{
-    agent_api::{Bootstrap, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat},
+    agent_api::{Bootstrap, DataSource, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat},
     backup::record::{BackupLocation, ClusterLocation},
     cluster::register::{Register, VoterSet},
 };
@@ -130,7 +130,7 @@ async fn no_removed_value_is_in_the_catalogs_the_files_or_the_bucket_of_a_copy()
 
     // The copy's own archive is enough for a replica, which then takes over.
     let replica = copy.start("c-1", "uid-1");
-    assert_eq!(wait_for(&replica, "streaming", streams).await.source.unwrap().source, "backup");
+    assert_eq!(wait_for(&replica, "streaming", streams).await.source.unwrap().source, DataSource::Backup);
     seal_all(&copy, &[&replica], 2).await;
     claim(&copy, &replica, &[], 2, 0).await;
     wait_for(&replica, "the primary", |status| status.phase == Phase::Primary).await;

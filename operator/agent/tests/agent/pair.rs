@@ -7,7 +7,7 @@ use pgherd_agent::{
     lease::store::MemoryRegister, postgres::sql::Session, process::run::wait_for_phase, steps::seal::seal,
 };
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase},
+    agent_api::{DataSource, InstanceStatus, Phase},
     cluster::register::{Holder, Register, Term, Voter, VoterSet},
 };
 use tokio::time::{Instant, sleep};
@@ -52,7 +52,7 @@ async fn bring_up(cluster: &Cluster) -> (Instance, Instance) {
     let replica =
         wait_for(&second, "streaming", |status| status.receiver.as_ref().is_some_and(|receiver| receiver.streaming))
             .await;
-    assert_eq!(replica.source.as_ref().unwrap().source, "instance");
+    assert_eq!(replica.source.as_ref().unwrap().source, DataSource::Instance);
     cluster.register.edit(|register| register.pending = Some(voters(&replica)));
     wait_for(&first, "past the barrier", |status| {
         status
@@ -120,7 +120,7 @@ async fn a_replica_takes_over_and_the_former_primary_comes_back() {
         status.phase == Phase::Replica && status.receiver.as_ref().is_some_and(|receiver| receiver.streaming)
     })
     .await;
-    assert_eq!(back.source.as_ref().unwrap().source, "rewind");
+    assert_eq!(back.source.as_ref().unwrap().source, DataSource::Rewind);
     assert_ne!(back.member, Some(former.member));
     wait_for(&first, "in term 2", |status| status.term == Term(2)).await;
     let rows = session(&first, "app").await.query("SELECT id FROM public.t", &[]).await.unwrap();

@@ -10,7 +10,9 @@ use pgherd_backup::{
         tls::{PostgresTls, ServerCheck},
     },
 };
-use pgherd_core::agent_api::{Bootstrap, InstanceConfig, Phase, REPLICATION_ROLE, RecoveryTarget, ReplicaSourcePolicy};
+use pgherd_core::agent_api::{
+    Bootstrap, DataSource, InstanceConfig, Phase, REPLICATION_ROLE, RecoveryTarget, ReplicaSourcePolicy,
+};
 use pgherd_test_kit::{server::Server, wait_while};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -71,7 +73,7 @@ async fn a_backup_is_held_until_the_replica_that_was_made_from_it_streams() {
     // Got when the step that makes the data directory ends; the server is started by another one.
     let acting = replica.agent.acting.lock().await;
     let source = replica.agent.board.status().source.unwrap();
-    assert_eq!(source.source, "backup", "{}", source.reason);
+    assert_eq!(source.source, DataSource::Backup, "{}", source.reason);
     assert_eq!(locks().await, 1);
     drop(acting);
     wait_for(&replica, "streaming", streams).await;
@@ -93,7 +95,7 @@ async fn a_backup_that_does_not_come_back_is_replaced_by_a_copy_and_old_data_sta
 
     let replica = cluster.start("c-1", "uid-1");
     let source = wait_for(&replica, "streaming", streams).await.source.unwrap();
-    assert_eq!((source.source.as_str(), source.from.as_str()), ("instance", "c-0"), "{}", source.reason);
+    assert_eq!((source.source, source.from.as_str()), (DataSource::Instance, "c-0"), "{}", source.reason);
     assert!(source.reason.contains("could not be restored") && source.reason.contains(&key), "{}", source.reason);
     assert!(!has_aside(&replica), "there was nothing to keep");
 

@@ -4,7 +4,7 @@
 use std::fs;
 
 use pgherd_agent::{lease::store::MemoryRegister, postgres::binaries::Binaries, steps::seal::seal};
-use pgherd_core::cluster::register::Term;
+use pgherd_core::{agent_api::DataSource, cluster::register::Term};
 
 use crate::support::{
     Cluster,
@@ -58,7 +58,7 @@ async fn a_rewind_takes_from_the_archive_what_its_target_has_removed() {
     let removed = fs::read_to_string(first.agent.layout.pgdata.join("../../removed")).unwrap();
     assert!(removed.lines().count() >= 3, "{removed}");
     let source = back.source.unwrap();
-    assert_eq!(source.source, "rewind", "{}", source.reason);
+    assert_eq!(source.source, DataSource::Rewind, "{}", source.reason);
     first.terminate().await;
     second.terminate().await;
 }
@@ -135,7 +135,7 @@ async fn a_replica_that_was_rewound_right_after_a_segment_switch_opens_although_
 
     // The primary's background writer may write a record within 15 s, so the test does not wait for the replica first.
     wait_for(&first, "started", |status| {
-        status.source.as_ref().is_some_and(|it| it.source == "rewind") && status.term == Term(2)
+        status.source.as_ref().is_some_and(|it| it.source == DataSource::Rewind) && status.term == Term(2)
     })
     .await;
     let needed = first.agent.server.postgres.control().await.unwrap().lsn;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pgherd_agent::{lease::store::MemoryRegister, steps::seal::seal};
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase, Work, WorkKind},
+    agent_api::{DataSource, InstanceStatus, Phase, Work, WorkKind},
     cluster::register::{Handover, Term},
 };
 use tokio::time::{Instant, sleep};
@@ -131,7 +131,7 @@ async fn a_former_primary_is_rewound_although_the_first_checkpoint_of_its_succes
     cluster.delay_writes("c-1", Writer::Checkpointer, Duration::ZERO);
     restartpoint.await;
     let back = wait_for(&first, "following", |status| streams(status) && status.term == Term(2)).await;
-    assert_eq!(back.source.unwrap().source, "rewind");
+    assert_eq!(back.source.unwrap().source, DataSource::Rewind);
     assert_eq!(first.count_rows().await, 100_000);
     first.terminate().await;
     second.terminate().await;

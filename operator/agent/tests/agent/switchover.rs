@@ -10,7 +10,7 @@ use crate::support::{
 };
 use pgherd_agent::lease::store::MemoryRegister;
 use pgherd_core::{
-    agent_api::InstanceStatus,
+    agent_api::{DataSource, InstanceStatus},
     cluster::register::{Handover, Term},
 };
 use tokio::{
@@ -62,7 +62,7 @@ async fn a_primary_that_hands_over_follows_its_successor_as_it_is() {
         streams(status) && status.term == Term(2) && timeline == Some(2)
     };
     let back = wait_for(first, "following", is_back).await;
-    assert_eq!((back.member, back.source.map(|source| source.source)), (member, Some("initdb".to_owned())));
+    assert_eq!((back.member, back.source.map(|source| source.source)), (member, Some(DataSource::Initdb)));
     assert_eq!(back.divergent, None);
     assert_eq!(count(second).await, 1_001);
     let end = Instant::now() + Duration::from_secs(60);

@@ -6,7 +6,7 @@ use std::fs;
 use pgherd_agent::{lease::store::MemoryRegister, steps::seal::seal};
 use pgherd_backup::wal::missing_segments;
 use pgherd_core::{
-    agent_api::InstanceStatus,
+    agent_api::{DataSource, InstanceStatus},
     backup::record::ClusterLocation,
     cluster::register::{Handover, Term},
     postgres::{lsn::Lsn, timeline::TimelineId},
@@ -78,7 +78,7 @@ fn on_the_new_timeline(status: &InstanceStatus) -> bool {
 }
 
 /// The former primary follows; the store comes back after it has removed what a standby does not need.
-async fn expect_everything(mut scene: Scene, source: &str) {
+async fn expect_everything(mut scene: Scene, source: DataSource) {
     let back = wait_for(&scene.first, "following", on_the_new_timeline).await;
     assert_eq!(back.source.unwrap().source, source);
     fill(&scene.second, 3).await;
@@ -125,14 +125,14 @@ async fn a_former_primary_that_follows_as_it_is_archives_what_it_had() {
     wait_released(&scene.cluster).await;
     seal_all(&scene.cluster, &[&scene.second], 2).await;
     claim(&scene.cluster, &scene.second, &[&scene.first], 2, 1).await;
-    expect_everything(scene, "initdb").await;
+    expect_everything(scene, DataSource::Initdb).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_former_primary_that_is_rewound_archives_what_it_had() {
     let scene = lose_the_store().await;
     diverge(&scene).await;
-    expect_everything(scene, "rewind").await;
+    expect_everything(scene, DataSource::Rewind).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -144,5 +144,5 @@ async fn a_former_primary_that_is_built_anew_archives_what_it_had() {
     }
     let scene = lose_the_store().await;
     diverge(&scene).await;
-    expect_everything(scene, "instance").await;
+    expect_everything(scene, DataSource::Instance).await;
 }

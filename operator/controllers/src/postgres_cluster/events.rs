@@ -5,7 +5,7 @@ mod moved_in;
 mod upgrade;
 
 use kube::runtime::events::EventType;
-use pgherd_core::quantity::render_bytes;
+use pgherd_core::{agent_api::DataSource, quantity::render_bytes};
 use pgherd_crds::{
     PostgresClusterStatus, Reason,
     v1alpha1::{
@@ -218,7 +218,7 @@ fn decide_of_conditions(old: &PostgresClusterStatus, new: &PostgresClusterStatus
 /// The primary's data directory was made for this cluster, and not found on a volume.
 fn made(status: &PostgresClusterStatus, primary: &str) -> bool {
     let source = status.members.iter().find(|member| member.pod == primary).and_then(|member| member.source.as_ref());
-    source.is_some_and(|source| ["initdb", "recovery", "import"].contains(&source.source.as_str()))
+    source.is_some_and(|source| DataSource::from(source.source.clone()).is_first())
 }
 
 /// Commits that were acknowledged before a replica had them.
@@ -307,8 +307,7 @@ fn restore_changed(
 
 /// A replica whose data directory was made since.
 fn built(old: &PostgresClusterStatus, member: &MemberStatus) -> Option<String> {
-    let source =
-        member.source.as_ref().filter(|source| ["backup", "instance", "rewind"].contains(&source.source.as_str()))?;
+    let source = member.source.as_ref().filter(|source| DataSource::from(source.source.clone()).is_built())?;
     let before = old.members.iter().find(|before| before.pod == member.pod).and_then(|before| before.source.as_ref());
     if before == Some(source) {
         return None;

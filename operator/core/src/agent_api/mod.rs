@@ -3,6 +3,7 @@
 mod archive;
 mod config;
 mod content;
+mod data_source;
 mod digest;
 mod health;
 mod initdb;
@@ -33,6 +34,7 @@ pub use config::{
     Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaLogin, ReplicaSourcePolicy, Timings,
 };
 pub use content::{Defect, VolumeContent};
+pub use data_source::DataSource;
 pub use digest::HEARTBEAT;
 pub use health::{
     Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayObstacle, Replayed, ReplicaLag, VolumeFault, Wraparound,

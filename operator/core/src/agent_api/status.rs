@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::divergent::DivergentTail;
 use super::{
+    DataSource,
     archive::ArchiveStatus,
     content::VolumeContent,
     health::Health,
@@ -115,8 +116,8 @@ pub struct AppliedQuorum {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SourceReport {
-    /// `backup`, `instance`, `rewind`, `upgrade`, `initdb`, `recovery` or `import`.
-    pub source: String,
+    /// Where the data came from.
+    pub source: DataSource,
     /// The backup's id, or the pod that was copied from.
     pub from: String,
     /// One sentence with the numbers of the decision.

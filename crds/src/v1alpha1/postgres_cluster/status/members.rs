@@ -113,7 +113,7 @@ pub struct DivergentStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberSource {
-    /// `backup`, `instance`, `rewind`, `upgrade`, `initdb`, `recovery` or `import`.
+    /// `backup`, `instance`, `rewind`, `upgrade`, `initdb`, `recovery`, `import` or `standby`.
     pub source: String,
     /// The backup's id or the pod.
     pub from: String,

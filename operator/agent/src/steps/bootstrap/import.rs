@@ -5,7 +5,7 @@ use pgherd_backup::{
     store::{LONG_RETRY_BUDGET, ObjectStore},
 };
 use pgherd_core::{
-    agent_api::{Phase, RecoveryTarget, SourceReport},
+    agent_api::{DataSource, Phase, RecoveryTarget, SourceReport},
     backup::record::StoreConfig,
 };
 use tokio_util::sync::CancellationToken;
@@ -44,7 +44,7 @@ pub(super) async fn import(
     super::recover::forget_partial(&agent.layout.pgdata.join("pg_wal"));
     let checked = if outcome.verified { "checked against its manifest" } else { "without a manifest to check against" };
     Ok(SourceReport {
-        source: "import".to_owned(),
+        source: DataSource::Import,
         from: key.to_owned(),
         reason: format!("import of the archive {key}, {checked}{}", render_disabled(&disabled)),
         differences,

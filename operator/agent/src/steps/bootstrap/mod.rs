@@ -12,7 +12,7 @@ mod resume;
 use std::time::Duration;
 
 use pgherd_core::{
-    agent_api::{Bootstrap, InitdbOptions, Phase, SourceReport},
+    agent_api::{Bootstrap, DataSource, InitdbOptions, Phase, SourceReport},
     backup::record::BackupLocation,
     cluster::register::{Register, RestoreOrder},
 };
@@ -121,7 +121,7 @@ async fn begin_empty(agent: &Agent) -> Result<SourceReport, StepError> {
     let options = agent.config().initdb.clone();
     agent.server.postgres.initdb(&options).await.map_err(|error| explain(error, &options))?;
     let reason = "a new cluster begins empty".to_owned();
-    Ok(SourceReport { source: "initdb".to_owned(), from: String::new(), reason, ..SourceReport::default() })
+    Ok(SourceReport { source: DataSource::Initdb, from: String::new(), reason, ..SourceReport::default() })
 }
 
 /// What somebody asked for is theirs to correct.

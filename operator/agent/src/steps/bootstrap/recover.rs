@@ -4,7 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use pgherd_backup::{recovery_plan::ProvenRecovery, restore::BackupHold, store::ObjectStore};
 use pgherd_core::{
-    agent_api::{Phase, RecoveryTarget, SourceReport},
+    agent_api::{DataSource, Phase, RecoveryTarget, SourceReport},
     backup::{
         record::BackupLocation,
         unfinished::{Intent, Sequel, Stage},
@@ -133,7 +133,7 @@ impl Recovery<'_> {
         let reason = format!("recovery of {cluster} from backup {} to {target} on timeline {timeline}", record.id);
         let last_commit = plan.last_commit.map(|time| time.strftime("%F %T%.f+00").to_string());
         Ok(SourceReport {
-            source: "recovery".to_owned(),
+            source: DataSource::Recovery,
             from: record.id.clone(),
             reason: reason + &render_disabled(&disabled),
             differences,

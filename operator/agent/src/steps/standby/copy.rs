@@ -9,7 +9,9 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    agent_api::{Demand, FollowerStage, InstanceConfig, Phase, Reached, RecoveryTarget, SourceReport, StandbyConfig},
+    agent_api::{
+        DataSource, Demand, FollowerStage, InstanceConfig, Phase, Reached, RecoveryTarget, SourceReport, StandbyConfig,
+    },
     backup::record::BackupLocation,
 };
 use tokio::time::Instant;
@@ -117,7 +119,7 @@ async fn copy(
     // Retention leaves the WAL behind the backup until the replay has caught up.
     agent.archive.hold_backup(Some(hold));
     let report = SourceReport {
-        source: "backup".to_owned(),
+        source: DataSource::Backup,
         from: plan.backup.id.clone(),
         reason: why.to_owned(),
         differences: plan

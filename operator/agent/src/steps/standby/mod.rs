@@ -17,7 +17,7 @@ pub mod take_over;
 pub mod token;
 
 use pgherd_core::{
-    agent_api::{Bootstrap, Demand, FollowerStage, FollowerStatus, SourceReport},
+    agent_api::{Bootstrap, DataSource, Demand, FollowerStage, FollowerStatus, SourceReport},
     backup::record::BackupLocation,
 };
 
@@ -59,7 +59,7 @@ fn find_demand(agent: &Agent) -> Option<Demand> {
 
 /// Shows in the status why the data on the volume needed no new copy.
 fn show_kept(agent: &Agent, reason: String) {
-    let report = SourceReport { source: "standby".to_owned(), reason, ..SourceReport::default() };
+    let report = SourceReport { source: DataSource::Standby, reason, ..SourceReport::default() };
     agent.board.update(|status| status.source = Some(report));
 }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use pgherd_core::{
-    agent_api::{Demand, FollowerStage, Phase, SourceReport, Verdict},
+    agent_api::{DataSource, Demand, FollowerStage, Phase, SourceReport, Verdict},
     cluster::register::Register,
     postgres::content::Content,
     watchdog::Watchdog,
@@ -195,7 +195,7 @@ async fn finish(agent: &Agent, followed: &Followed, demand: &Demand) -> Result<S
     let reached = followed.reached;
     let reason = format!("promotion of the standby at {} on timeline {}", reached.lsn, reached.timeline.0);
     Ok(SourceReport {
-        source: "recovery".to_owned(),
+        source: DataSource::Recovery,
         from: followed.backup.clone().unwrap_or_default(),
         reason: reason + &render_disabled(&recovered.disabled),
         differences: recovered.differences,

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::{catalog::list_readable, wal::OWNER_NAME};
 use pgherd_core::{
-    agent_api::{InstanceStatus, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat},
+    agent_api::{DataSource, InstanceStatus, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat},
     backup::{
         record::{EncryptionConfig, StoreConfig},
         resume::{Doubt, Obstacle},
@@ -91,7 +91,7 @@ async fn every_archived_row_returns_after_three_losses_with_interrupted_takeover
     let status =
         wait_for(&replica, "streaming", |it| streams(it) && timeline(it) == timeline(&primary.agent.board.status()))
             .await;
-    assert_eq!(status.source.unwrap().source, "backup");
+    assert_eq!(status.source.unwrap().source, DataSource::Backup);
     replica.terminate().await;
     primary.terminate().await;
 }

@@ -133,7 +133,7 @@ fn render_divergent(tail: &DivergentTail) -> DivergentStatus {
 fn render_source(source: &SourceReport) -> MemberSource {
     let number = |value: Option<u64>| value.map(|value| i64::try_from(value).unwrap_or(i64::MAX));
     MemberSource {
-        source: source.source.clone(),
+        source: source.source.to_string(),
         from: source.from.clone(),
         reason: source.reason.clone(),
         differences: source.differences.clone(),

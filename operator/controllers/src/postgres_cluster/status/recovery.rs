@@ -75,7 +75,7 @@ fn may_have_resumed(input: &StatusInput<'_>) -> bool {
 /// What the holder's data was made from, as long as its agent knows that.
 fn find_source<'a>(input: &'a StatusInput<'_>) -> Option<&'a SourceReport> {
     let source = input.holder_status()?.source.as_ref();
-    source.filter(|source| ["recovery", "import"].contains(&source.source.as_str()))
+    source.filter(|source| source.source.is_recovered())
 }
 
 /// A cluster that was made anew over volumes that were kept goes on with what they hold: an old manifest that is applied again after an

@@ -19,7 +19,7 @@ mod volumes;
 mod warnings;
 
 use pgherd_core::{
-    agent_api::{ArchiveStatus, Phase, PoolerTarget, SourceReport},
+    agent_api::{ArchiveStatus, DataSource, Phase, PoolerTarget, SourceReport},
     cluster::register::{Register, VoterSet},
     postgres::timeline::TimelineId,
 };
@@ -359,7 +359,7 @@ fn how_a_replica_was_built_is_remembered_for_the_same_data_directory_only() {
     let plain = round.observed.pods[2].status().unwrap().clone();
     let mut built = plain.clone();
     built.source = Some(SourceReport {
-        source: "backup".into(),
+        source: DataSource::Backup,
         from: "b1".into(),
         reason: "cheaper".into(),
         wal_bytes: Some(4),

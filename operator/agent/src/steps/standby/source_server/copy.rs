@@ -12,7 +12,7 @@ use pgherd_backup::{
         clone::{CloneError, CloneOutcome, clone_with_slot},
     },
 };
-use pgherd_core::agent_api::{FollowerStage, Phase, Reached, SourceReport, Trouble, TroubleKind};
+use pgherd_core::agent_api::{DataSource, FollowerStage, Phase, Reached, SourceReport, Trouble, TroubleKind};
 use serde::{Deserialize, Serialize};
 use tokio::{sync::oneshot, time::Instant};
 use tokio_util::sync::CancellationToken;
@@ -176,7 +176,7 @@ async fn fill_incoming(
     };
     followed.write(&folder)?;
     Ok(SourceReport {
-        source: "instance".to_owned(),
+        source: DataSource::Instance,
         from,
         reason: "the standby of a running server begins with a copy of that server".to_owned(),
         copy_bytes: Some(bytes),

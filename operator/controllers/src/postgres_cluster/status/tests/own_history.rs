@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use pgherd_core::{
-    agent_api::{ArchiveScan, BackupVerdict, EarlierDatabase, RestorableWindow},
+    agent_api::{ArchiveScan, BackupVerdict, DataSource, EarlierDatabase, RestorableWindow},
     postgres::lsn::Lsn,
 };
 use pgherd_crds::{Backup, v1alpha1::backup::BackupPhase};
@@ -172,7 +172,7 @@ fn a_recovery_that_was_carried_out_is_no_reason_to_speak_of_volumes() {
     let mut round = round();
     round.cluster.kept_claims = vec!["data-shop-0".to_owned()];
     if let Some(status) = &mut round.observed.pods[0].answer {
-        let source = SourceReport { source: "recovery".into(), from: "b1".into(), ..SourceReport::default() };
+        let source = SourceReport { source: DataSource::Recovery, from: "b1".into(), ..SourceReport::default() };
         status.source = Some(source);
     }
     let status = round.next();

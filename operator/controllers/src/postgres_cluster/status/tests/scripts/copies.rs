@@ -1,6 +1,9 @@
 //! Copies whose agent or whose PostgresCluster is not the one that has recovered them.
 
-use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineHistory};
+use pgherd_core::{
+    agent_api::DataSource,
+    postgres::{lsn::Lsn, timeline::TimelineHistory},
+};
 
 use super::*;
 use crate::{
@@ -21,7 +24,7 @@ fn a_recovery_that_is_reported_after_a_restart_names_its_own_end() {
     let mut round = Round::new(COPY, settled(at(1), "1", 0));
     let holder = round.observed.pods[0].answer.as_mut().unwrap();
     holder.history = Some(TimelineHistory::root(TimelineId(1)).fork(Lsn(5), TimelineId(2)).fork(Lsn(9), TimelineId(3)));
-    holder.source = Some(SourceReport { source: "recovery".into(), ..SourceReport::default() });
+    holder.source = Some(SourceReport { source: DataSource::Recovery, ..SourceReport::default() });
     holder.first_timeline = Some(TimelineId(2));
     let recovery = round.next().recovery.unwrap();
     assert_eq!((recovery.source_timeline, recovery.timeline, recovery.lsn.as_deref()), (Some(1), Some(2), Some("0/5")));
