@@ -1,4 +1,4 @@
-//! Switchovers with pgbench beside the writer: at full speed, or through a pooler.
+//! Switchovers of special clusters: under full load, through a pooler, and with only two synchronous instances.
 
 use pgherd_e2e::{Result, namespace::with_namespace, writer::WriterPod};
 use serde_json::json;
@@ -11,6 +11,7 @@ use crate::{
 
 pub(crate) const LOADED: &str = "loaded-switchover";
 pub(crate) const POOLED: &str = "pooled-switchover";
+pub(crate) const PAIR: &str = "pair-switchover";
 const NAMESPACE: &str = "bench-switchovers";
 
 /// The stop of the primary ends these clients, for which pgbench has the exit code 2.
@@ -67,6 +68,30 @@ pub(crate) async fn measure_pooled(client: &kube::Client, runs: u32) -> Result<(
         if pooled <= direct { Ok(()) } else { Err(result.into()) }
     })
     .await
+}
+
+/// Two instances in mode `Required` beside three. With two, commits need the former primary as their replica.
+pub(crate) async fn measure_pair(client: &kube::Client, runs: u32) -> Result<()> {
+    let mut medians = Vec::new();
+    for instances in [2, 3] {
+        let (namespace, mut gaps) = (format!("{NAMESPACE}-{instances}"), Vec::new());
+        with_namespace(&namespace, async |_| {
+            let spec = json!({"instances": instances, "synchronous": {"mode": "Required"}});
+            let bench = Pgbench::start(client, &namespace, spec, 1).await?;
+            let writer = WriterPod::start(client, &namespace, "b", "none").await?;
+            for _ in 0..runs {
+                bench.cluster.wait_ready(instances).await?;
+                let run = measure_switchover(&bench, &writer, 200).await?;
+                println!("{PAIR}, {instances} instances: {run}");
+                gaps.push(run.gap_ms);
+            }
+            Ok(())
+        })
+        .await?;
+        medians.push(percentile(&gaps, 50).unwrap_or_default() as f64);
+    }
+    println!("{PAIR}: two instances pause writes {:.2} times as long as three", medians[0] / medians[1]);
+    Ok(())
 }
 
 /// The switchover begins after the writer has added so many rows, of which it writes 100 a second.

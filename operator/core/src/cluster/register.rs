@@ -122,6 +122,14 @@ pub struct VoterSet {
     pub acks: u32,
 }
 
+impl VoterSet {
+    /// No commit can be acknowledged until the set gets a further voter.
+    #[must_use]
+    pub fn lacks_voters(&self) -> bool {
+        self.voters.len() < self.acks as usize
+    }
+}
+
 /// Everything that must agree, in one object.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -70,11 +70,21 @@ pub fn register_claimed(register: &Register, pod: &str, pod_uid: &str, member: &
     if former == Some(member) {
         return held(register, register.seal_term, holder, register.quorum.clone(), register.pending.clone());
     }
-    let Quorums { quorum, pending } = after_promotion(register, member);
+    let Quorums { quorum, mut pending } = after_promotion(register, member);
     // Without a pending set the winner's own commits count under `quorum`, and the former holder lacks those.
     let predecessor = register.holder.as_ref().filter(|_| pending.is_some() && register.every_commit_waits());
     let predecessor =
         predecessor.and_then(|former| Some(Voter { member: former.member.clone()?, pod: former.pod.clone() }));
+    // A holder that has handed over is back at once. If commits need it, it need not wait for a round that makes it a voter.
+    if register.released
+        && register.handover.is_some()
+        && let (Some(pending), Some(former)) = (&mut pending, &predecessor)
+        && pending.lacks_voters()
+        && !pending.voters.contains(former)
+    {
+        pending.voters.push(former.clone());
+        pending.voters.sort();
+    }
     Register { predecessor, ..held(register, register.seal_term, holder, quorum, pending) }
 }
 
@@ -210,5 +220,27 @@ fn held(register: &Register, term: Term, holder: Holder, quorum: VoterSet, pendi
         earlier_restore: register.earlier_restore.clone(),
         used_restores: register.used_restores.clone(),
         upgrade: register.upgrade.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_former_primary_is_a_voter_at_once_only_if_it_has_handed_over_and_commits_need_it() {
+        let voter = |number: u32| Voter { member: MemberId(format!("m{number}")), pod: format!("c-{number}") };
+        for (instances, released, expected) in [(2, true, Some(0)), (2, false, None), (3, true, Some(2))] {
+            let register = Register {
+                holder: Some(holder("c-0", "u0", Some(voter(0).member))),
+                quorum: VoterSet { voters: (1..instances).map(voter).collect(), acks: 1 },
+                handover: Some(Handover { target: None, reason: String::new(), retirement: None }),
+                released,
+                ..Register::default()
+            };
+            let claimed = register_claimed(&register_sealed(&register), "c-1", "u1", &voter(1).member);
+            assert_eq!(claimed.pending, Some(VoterSet { voters: expected.map(voter).into_iter().collect(), acks: 1 }));
+            assert_eq!(claimed.quorum, register.quorum, "an election still has to prove the former set");
+        }
     }
 }

@@ -142,7 +142,10 @@ impl Round<'_> {
                     }
                     // It lets nobody in before its voters have what it had. They may need the next rounds for that: a
                     // replica that is to become a voter, for example.
-                    if promoted && promoted_at.get_or_insert_with(Instant::now).elapsed() >= GATE {
+                    if promoted
+                        && (next.quorum_to_apply().lacks_voters()
+                            || promoted_at.get_or_insert_with(Instant::now).elapsed() >= GATE)
+                    {
                         return Ok(false);
                     }
                 }
