@@ -24,6 +24,12 @@ pub enum Entry {
 pub struct UserQuery {
     /// A SELECT.
     pub query: String,
+    /// What the names of its metrics begin with. Default: its key in the file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// A SELECT of one boolean. The query runs only where that is true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub predicate_query: Option<String>,
     /// Run it on the primary alone.
     #[serde(default, alias = "primary")]
     pub master: bool,
@@ -46,6 +52,9 @@ pub struct UserQuery {
 pub struct Column {
     /// Its use.
     pub usage: Usage,
+    /// The name for its metric or label. Default: the column's name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// The metric's help text.
     #[serde(default)]
     pub description: String,
@@ -75,12 +84,12 @@ pub enum Usage {
 }
 
 impl UserQuery {
-    /// Checks what can be checked without a server. `name` is what its metrics' names begin with.
+    /// Checks what can be checked without a server. `key` is its key in the file.
     ///
     /// # Errors
     /// What is wrong, and what helps.
-    pub fn check(&self, name: &str) -> Result<(), String> {
-        if !is_metric_name(name) {
+    pub fn check(&self, key: &str) -> Result<(), String> {
+        if !is_metric_name(self.name.as_deref().unwrap_or(key)) {
             return Err(
                 "its name begins the names of its metrics, so it must have only letters, digits and _, and no digit first"
                     .to_owned(),
@@ -93,9 +102,10 @@ impl UserQuery {
             fits(versions, (0, 0)).map_err(|why| format!("runonserver: {why}"))?;
         }
         for (column, about) in self.metrics.iter().flatten() {
-            if !is_metric_name(column) {
+            let name = about.name.as_ref().unwrap_or(column);
+            if !is_metric_name(name) {
                 return Err(format!(
-                    "metrics: \"{column}\" is not a valid name for a metric or label: rename the column with AS"
+                    "metrics: \"{name}\" is not a valid name for a metric or label: rename the column with AS"
                 ));
             }
             if about.usage == Usage::MappedMetric && about.metric_mapping.is_none() {
@@ -171,7 +181,8 @@ mod tests {
         assert!(query.check("shop-orders").unwrap_err().contains("letters, digits and _"));
         assert!(query.check("9lives").is_err() && query.check("").is_err());
         assert!(UserQuery::default().check("orders").unwrap_err().contains("write a SELECT"));
-        let column = Column { usage: Usage::MappedMetric, description: String::new(), metric_mapping: None };
+        let column =
+            Column { usage: Usage::MappedMetric, name: None, description: String::new(), metric_mapping: None };
         let query = UserQuery { metrics: vec![[("state".to_owned(), column)].into()], ..query };
         assert!(query.check("orders").unwrap_err().starts_with("metrics.state: MAPPEDMETRIC needs"));
     }

@@ -9,7 +9,7 @@ use pgherd_core::{
 };
 use pgherd_protocol::queries::{Usage, UserQuery, is_metric_name};
 use tokio::task::JoinHandle;
-use tokio_postgres::{Client, Column as Described, NoTls, Row, error::SqlState, types::Type};
+use tokio_postgres::{Client, Column as Described, NoTls, Row, Transaction, error::SqlState, types::Type};
 
 use super::text::{Exposition, Figure, Kind};
 use crate::base::layout::Layout;
@@ -73,9 +73,14 @@ impl Connection {
         let say = |error: tokio_postgres::Error| explain(&error);
         // Rolled back when dropped.
         let transaction = self.client.build_transaction().read_only(true).start().await.map_err(say)?;
+        if let Some(predicate) = &query.predicate_query
+            && !is_true(&transaction, predicate).await.map_err(|why| format!("predicate_query: {why}"))?
+        {
+            return Ok(());
+        }
         // Of two statements in one text PostgreSQL takes neither here.
         let asked = transaction.prepare(&query.query).await.map_err(say)?;
-        let columns = read_columns(name, query, asked.columns())?;
+        let columns = read_columns(query.name.as_deref().unwrap_or(name), query, asked.columns())?;
         let statement = transaction.prepare(&render_statement(&query.query, &columns)).await.map_err(say)?;
         let portal = transaction.bind(&statement, &[]).await.map_err(say)?;
         let rows = transaction.query_portal(&portal, MAX_ROWS + 1).await.map_err(say)?;
@@ -85,6 +90,16 @@ impl Connection {
         let database = names_database.then_some(self.database.as_str());
         rows.iter().try_for_each(|row| note_row(row, &columns, database, metrics))
     }
+}
+
+/// A null counts as false, and so does an empty result.
+async fn is_true(transaction: &Transaction<'_>, predicate: &str) -> Result<bool, String> {
+    let statement = transaction.prepare(predicate).await.map_err(|error| explain(&error))?;
+    if !matches!(statement.columns(), [column] if *column.type_() == Type::BOOL) {
+        return Err("write a SELECT with one boolean column".to_owned());
+    }
+    let row = transaction.query_opt(&statement, &[]).await.map_err(|error| explain(&error))?;
+    Ok(row.and_then(|row| row.get(0)).unwrap_or(false))
 }
 
 /// What becomes of a column of the result.
@@ -127,6 +142,7 @@ fn read_columns(name: &str, query: &UserQuery, described: &[Described]) -> Resul
             None if is_number => value(Kind::Untyped, None),
             None => Use::Nothing,
         };
+        let column = about.and_then(|about| about.name.as_deref()).unwrap_or(column);
         if !is_metric_name(column) && !matches!(use_, Use::Nothing) {
             return Err(format!(
                 "its column \"{column}\" is not a valid name for a metric or label: rename it with AS"

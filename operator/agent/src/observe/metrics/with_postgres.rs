@@ -73,7 +73,7 @@ fn query(text: &str) -> UserQuery {
 }
 
 fn column(name: &str, usage: Usage) -> BTreeMap<String, Column> {
-    [(name.to_owned(), Column { usage, description: "What it is".into(), metric_mapping: None })].into()
+    [(name.to_owned(), Column { usage, name: None, description: "What it is".into(), metric_mapping: None })].into()
 }
 
 fn claim(text: &str, lines: &[&str]) {
@@ -266,4 +266,17 @@ async fn a_slow_query_is_ended_and_an_answer_serves_as_long_as_is_said() {
     postgres.execute("shop", "INSERT INTO clicks VALUES (1)").await;
     let without_slow: QuerySet = queries.into_iter().filter(|(name, _)| name != "slow").collect();
     claim(&postgres.run(&mut memory, without_slow).await, &["clicks_n 0", "while_slow_n 1"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn a_query_can_rename_its_metrics_and_runs_only_where_its_predicate_is_true() {
+    let queries = serde_json::json!({
+        "new": {"query": {"name": "stock", "predicate_query": "SELECT true", "query": "SELECT 7 AS n", "metrics": [{"n": {"usage": "GAUGE", "name": "items"}}]}},
+        "old": {"query": {"name": "stock", "predicate_query": "SELECT false", "query": "TABLE missing"}},
+        "wrong": {"query": {"predicate_query": "SELECT 1", "query": "SELECT 1 AS n"}},
+    });
+    let text = Postgres::start().await.run(&mut Memory::default(), serde_json::from_value(queries).unwrap()).await;
+    let failed = |query| format!("pgherd_query_failed{{source=\"q\",query=\"{query}\"}}");
+    claim(&text, &["stock_items 7", &(failed("old") + " 0"), &(failed("wrong") + " 1")]);
 }

@@ -130,7 +130,7 @@ cnpg:
             Entry::Query(query) => panic!("{query:?}"),
         };
         assert!(broken("waits").contains("HISTOGRAM") && broken("waits").contains("GAUGE"), "{}", broken("waits"));
-        assert!(broken("cnpg").contains("predicate_query"), "{}", broken("cnpg"));
+        assert!(matches!(&queries["cnpg"], Entry::Query(query) if query.predicate_query.is_some()), "{queries:?}");
         let text = serde_json::to_string(&queries).unwrap();
         assert_eq!(serde_json::from_str::<QuerySet>(&text).unwrap(), queries, "the agent reads the same");
     }

@@ -149,7 +149,6 @@ fn convert_references(old: &Field<'_>, spec: &mut Value, name: &str) {
         if reference["name"] == "cnpg-default-monitoring" {
             queries.note(Verdict::NotNeeded, "");
         } else {
-            queries.note(Verdict::Differs, "A query must not have the fields name or predicate_query.");
             push(spec, "monitoring.queries", json!({"configMapKeyRef": reference}));
         }
     }
