@@ -16,8 +16,8 @@ promtool test rules "$OUT/test.yaml"
 
 files=(charts/pgherd/files/alerts.yaml charts/pgherd/files/dashboard.json)
 grep -ohE '"[^"]*(expr|query)": *"([^"\\]|\\.)*"|^ +(expr:|\(|/|sum|max|increase|and|pg).*' "${files[@]}" |
-  grep -oE '\bpg(herd)?_[a-z0-9_]+' | sort -u >"$OUT/asked"
-known() { grep -rqE "\"$1\"" operator/agent/src/observe/metrics operator/controllers/src/telemetry; }
+  grep -oE '\bpg(herd|bouncer)?_[a-z0-9_]+' | sort -u >"$OUT/asked"
+known() { grep -rqE "\"$1\"" operator/agent/src/{observe/metrics,features/pooler} operator/controllers/src/telemetry; }
 while read -r name; do
   # What counters and histograms have at the end is added when they are shown.
   short=${name%_total} && short=${short%_bucket} && short=${short%_sum} && short=${short%_count}

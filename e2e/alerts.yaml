@@ -234,3 +234,14 @@ tests:
               summary: "No pgherd operator is active"
               description: "Clusters go on serving, but no failover will happen. Look at the operator's pods and their logs. For a cluster, run `kubectl pgherd explain NAME`."
               runbook_url: "docs/alerts.md#pgherdwithoutleader"
+
+  - name: a full pool is reported, but not the pause of a switchover
+    interval: 1m
+    input_series:
+      - {series: 'pgbouncer_pools_client_maxwait_seconds{namespace="web",cluster="full",database="app",user="app"}', values: '3x10'}
+      - {series: 'pgbouncer_pools_client_maxwait_seconds{namespace="web",cluster="moved",database="app",user="app"}', values: '0x9 8'}
+    promql_expr_test:
+      - expr: 'count by (cluster) (ALERTS{alertname="PostgresPoolerClientsWait",alertstate="firing"})'
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{cluster="full"}', value: 1}

@@ -53,6 +53,18 @@ C
 is_ready() { k wait --for=condition=Ready --timeout=1s postgrescluster/shop; }
 has_moved() { [ "$(k get postgrescluster shop -o 'jsonpath={.status.primary}')" = shop-1 ] && is_ready; }
 
+# The pool has one server connection, so the second client waits for the first.
+crowd_pooler() {
+  local first second password
+  password=$(k get secret shop-app -o 'jsonpath={.data.password}' | base64 -d)
+  k exec -i shop-1 -c postgres -- psql -W -h shop-pooler -U app -c 'SELECT pg_sleep(6)' app <<<"$password" >/dev/null &
+  first=$!
+  k exec -i shop-1 -c postgres -- psql -W -h shop-pooler -U app -c 'SELECT pg_sleep(6)' app <<<"$password" >/dev/null &
+  second=$!
+  wait "$first"
+  wait "$second"
+}
+
 rules() { on_node curl -sS http://127.0.0.1:19090/api/v1/rules | jq -c '.data.groups[].rules[]'; }
 rules_work() { [ "$(rules | jq -r .health | sort -u)" = ok ]; }
 
@@ -74,10 +86,12 @@ spec:
   instances: 2
   storage: {size: 1Gi}
   monitoring: {}
+  pooler: {instances: 1, mode: Transaction, parameters: {default_pool_size: "1"}}
   backup:
     objectStore: {endpoint: "https://minio.minio.svc:9000", bucket: backups, prefix: dashboard, credentialsSecretRef: {name: minio}, caSecretRef: {name: minio-ca}}
 C
   until_ok 300 "the cluster shop" is_ready
+  until_ok 120 "the pooler" k rollout status --timeout=1s deployment/shop-pooler
   write_targets
   start_prometheus
   k apply -f - >/dev/null <<'C'
@@ -92,6 +106,10 @@ C
   k annotate postgrescluster shop pgherd.dev/switchover=shop-1 >/dev/null
   until_ok 120 "the switchover" has_moved
   until_ok 120 "the switchover's metrics" has_data 'increase(pgherd_failovers_total[1h]) > 0'
+  crowd_pooler
+  for question in client_waiting_connections client_maxwait_seconds server_active_connections; do
+    until_ok 30 "the pooler's $question" has_data "max_over_time(pgbouncer_pools_${question}{user=\"app\"}[5m]) >= 1"
+  done
 
   while read -r question; do
     count=$((count + 1))

@@ -261,3 +261,11 @@ groups:
           summary: "Query {{ $labels.query }} of {{ $labels.source }} gives {{ $labels.namespace }}/{{ $labels.cluster }} no metrics"
           description: "The log of an instance says why; if the query is malformed, so does an Event. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgresqueryfails"
+      - alert: PostgresPoolerClientsWait
+        expr: max by (namespace, cluster, database, user) (pgbouncer_pools_client_maxwait_seconds) > 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients of {{ $labels.user }} wait {{ $value | humanizeDuration }} in the pooler of {{ $labels.namespace }}/{{ $labels.cluster }}"
+          description: "No server connection to {{ $labels.database }} is free. End long transactions, or raise default_pool_size. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgrespoolerclientswait"

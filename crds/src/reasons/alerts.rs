@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 31] = [
+pub(super) const ALERTS: [(&str, &str, &str); 32] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may become the primary](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -105,6 +105,11 @@ pub(super) const ALERTS: [(&str, &str, &str); 31] = [
     ),
     ("PostgresArchivingFails", "[uploads of WAL fail](troubleshoot.md#backups-fail)", EXPLAIN),
     ("PostgresQueryFails", "one of your [metrics queries](monitoring.md#queries-of-your-own) fails", LOG),
+    (
+        "PostgresPoolerClientsWait",
+        "for five minutes, clients have waited more than a second in a [pooler](pooler.md)",
+        "end long transactions, or raise `default_pool_size`",
+    ),
 ];
 
 #[cfg(test)]

@@ -60,6 +60,9 @@ pub struct PoolerConfig {
     /// Clients are shown the certificate of [`super::paths::POOLER_TLS`], and not the servers'.
     #[serde(default)]
     pub has_own_certificate: bool,
+    /// `spec.monitoring` is set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub serves_metrics: bool,
 }
 
 /// The poolers of a cluster, by pod. PgBouncer writes its peer ID into each client's cancel key, and the others forward cancel requests by it.

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, path::Path, time::Duration};
 
 use pgherd_core::agent_api::POSTGRES_PORT;
 use tokio::time::sleep;
-use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage};
+use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage, SimpleQueryRow};
 
 /// Both the user and the database that stand for the console.
 const CONSOLE: &str = "pgbouncer";
@@ -41,6 +41,13 @@ pub async fn await_long_clients(folder: &Path) -> Result<(), Error> {
         }
         before = now;
     }
+}
+
+/// One row for each pair of a database and a user. The console's own pool is among them.
+pub(super) async fn list_pools(folder: &Path) -> Result<Vec<SimpleQueryRow>, Error> {
+    let messages = connect(folder).await?.simple_query("SHOW POOLS").await?;
+    let to_row = |message| if let SimpleQueryMessage::Row(row) = message { Some(row) } else { None };
+    Ok(messages.into_iter().filter_map(to_row).collect())
 }
 
 /// The server connections in use, each with its client.

@@ -3,6 +3,7 @@
 
 mod api;
 pub mod console;
+mod metrics;
 mod pause;
 mod peers;
 mod primary;
@@ -95,6 +96,7 @@ async fn serve() -> io::Result<ExitCode> {
     tasks.keep("api", &fingerprint, api::serve);
     let folder = Path::new(paths::RUN).join("pooler");
     fs::create_dir_all(&folder)?;
+    tasks.keep("metrics", &folder, metrics::serve);
     let mut end = pin!(await_end(signals, folder.clone()));
     let (mut relays, mut replicas) = (Relays::default(), Replicas::default());
     let mut pooler =

@@ -155,6 +155,7 @@ mod tests {
             major_version: None,
             plain_clients: false,
             has_own_certificate: false,
+            serves_metrics: false,
         };
         let text = render_settings(&config, "shop-1", "a", &PoolerPeers::default(), Path::new("/run/x"));
         assert!(text.starts_with("[databases]\n* = host=shop-1.shop-pods.web.svc port=5432\n"), "{text}");

@@ -8,7 +8,7 @@ mod scrape;
 mod server;
 mod statement;
 mod statistics;
-mod text;
+pub(crate) mod text;
 #[cfg(test)]
 mod with_postgres;
 
@@ -44,7 +44,7 @@ pub async fn serve(agent: Arc<Agent>, port: u16) {
 
 async fn keep_port(agent: Arc<Agent>, port: u16) {
     let mut config = agent.config_changes();
-    let scraper = Arc::new(Scraper::new(agent));
+    let router = Router::new().route("/metrics", get(show)).with_state(Arc::new(Scraper::new(agent)));
     loop {
         // The sender ends with the process.
         if config.wait_for(|config| config.monitoring.is_some()).await.is_err() {
@@ -52,7 +52,7 @@ async fn keep_port(agent: Arc<Agent>, port: u16) {
         }
         let off = async { config.wait_for(|config| config.monitoring.is_none()).await.is_ok() };
         tokio::select! {
-            () = listen(&scraper, port) => {}
+            () = listen(&router, port) => {}
             _ = off => tracing::info!(port, "the metrics are off"),
         }
         // The port may be somebody else's for a moment.
@@ -61,7 +61,7 @@ async fn keep_port(agent: Arc<Agent>, port: u16) {
 }
 
 /// Serves until the listener fails. Connections end with it.
-async fn listen(scraper: &Arc<Scraper>, port: u16) {
+pub(crate) async fn listen(router: &Router, port: u16) {
     let listener = match bind_any(port).await {
         Ok(listener) => listener,
         Err(error) => {
@@ -70,7 +70,6 @@ async fn listen(scraper: &Arc<Scraper>, port: u16) {
         }
     };
     tracing::info!(port, "the metrics are served");
-    let router = Router::new().route("/metrics", get(show)).with_state(Arc::clone(scraper));
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {

@@ -6,11 +6,11 @@ use std::{
 };
 
 /// The format's media type.
-pub(super) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub(crate) const MEDIA_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// What a metric is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum Kind {
     /// Only grows.
     Counter,
     /// Goes up and down.
@@ -21,18 +21,18 @@ pub(super) enum Kind {
 
 /// Name, kind and help of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Figure<'a> {
-    pub(super) name: &'a str,
-    pub(super) kind: Kind,
-    pub(super) help: &'a str,
+pub(crate) struct Figure<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) kind: Kind,
+    pub(crate) help: &'a str,
 }
 
 impl<'a> Figure<'a> {
-    pub(super) const fn gauge(name: &'a str, help: &'a str) -> Self {
+    pub(crate) const fn gauge(name: &'a str, help: &'a str) -> Self {
         Self { name, kind: Kind::Gauge, help }
     }
 
-    pub(super) const fn counter(name: &'a str, help: &'a str) -> Self {
+    pub(crate) const fn counter(name: &'a str, help: &'a str) -> Self {
         Self { name, kind: Kind::Counter, help }
     }
 }
@@ -47,7 +47,7 @@ struct Family {
 
 /// Metrics with their values.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Exposition {
+pub(crate) struct Exposition {
     families: BTreeMap<String, Family>,
 }
 
@@ -56,7 +56,7 @@ impl Exposition {
     ///
     /// # Errors
     /// The labels, when the metric has a value with the same ones already: Prometheus takes only one.
-    pub(super) fn add(&mut self, figure: Figure<'_>, labels: &[(&str, &str)], value: f64) -> Result<(), String> {
+    pub(crate) fn add(&mut self, figure: Figure<'_>, labels: &[(&str, &str)], value: f64) -> Result<(), String> {
         let new = || Family { kind: figure.kind, help: figure.help.to_owned(), samples: BTreeMap::new() };
         let family = self.families.entry(figure.name.to_owned()).or_insert_with(new);
         match family.samples.entry(render_labels(labels)) {
@@ -72,7 +72,7 @@ impl Exposition {
     ///
     /// # Errors
     /// The name of a metric that both have.
-    pub(super) fn merge(&mut self, other: Self) -> Result<(), String> {
+    pub(crate) fn merge(&mut self, other: Self) -> Result<(), String> {
         if let Some(taken) = other.families.keys().find(|name| self.families.contains_key(*name)) {
             return Err(taken.clone());
         }
@@ -81,7 +81,7 @@ impl Exposition {
     }
 
     /// The text.
-    pub(super) fn render(&self) -> String {
+    pub(crate) fn render(&self) -> String {
         let mut text = String::new();
         for (name, Family { kind, help, samples }) in &self.families {
             let kind = match kind {

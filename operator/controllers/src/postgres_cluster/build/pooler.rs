@@ -18,7 +18,7 @@ use k8s_openapi::{
     },
 };
 use kube::{Resource, api::ObjectMeta};
-use pgherd_core::agent_api::{POSTGRES_PORT, PoolerConfig, PoolerTarget, paths};
+use pgherd_core::agent_api::{METRICS_PORT, POSTGRES_PORT, PoolerConfig, PoolerTarget, paths};
 use pgherd_crds::{
     names::{self, MANAGER, keys},
     v1alpha1::postgres_cluster::PoolMode,
@@ -186,6 +186,7 @@ fn render_config(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Result
         major_version: cluster.served_version(),
         plain_clients: cluster.plain_clients,
         has_own_certificate: pooler.tls_secret.is_some(),
+        serves_metrics: cluster.monitoring.is_some(),
     };
     serde_json::to_string_pretty(&config).map_err(BuildError::RenderConfig)
 }
@@ -211,18 +212,20 @@ fn build_pod(
 ) -> Result<PodSpec, Collision> {
     let (volumes, mounts) = list_files(cluster, pooler).finish()?;
     let resources = pooler.resources.clone();
+    let port = |name: &str, number: u16| ContainerPort {
+        name: Some(name.to_owned()),
+        container_port: i32::from(number),
+        protocol: Some("TCP".to_owned()),
+        ..ContainerPort::default()
+    };
     let container = Container {
         name: CONTAINER.to_owned(),
         image: Some(pooler.image.clone().unwrap_or_else(|| pooler_image.to_owned())),
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec![program(), "pooler".to_owned()]),
         env: Some(vec![field_variable("POD_NAME", "metadata.name")]),
-        ports: Some(vec![ContainerPort {
-            name: Some(POSTGRES_PORT_NAME.to_owned()),
-            container_port: i32::from(POSTGRES_PORT),
-            protocol: Some("TCP".to_owned()),
-            ..ContainerPort::default()
-        }]),
+        // The second port is always declared, so that `spec.monitoring` restarts no pooler.
+        ports: Some(vec![port(POSTGRES_PORT_NAME, POSTGRES_PORT), port("metrics", METRICS_PORT)]),
         volume_mounts: Some(mounts),
         resources: resources.clone(),
         liveness_probe: Some(build_program_probe(program())),

@@ -8,6 +8,7 @@ use kube::{
     Resource,
     api::{DeleteParams, ObjectMeta, Preconditions},
 };
+use pgherd_core::agent_api::PoolerTarget;
 use pgherd_crds::{
     Reason,
     names::{self, keys},
@@ -20,7 +21,7 @@ use crate::{
     context::Context,
     pod::extras::inherit_labels,
     postgres_cluster::{
-        build::{labels, selector_labels},
+        build::{labels, pooler::pooler_app, selector_labels},
         deletion::is_of_cluster,
         problem::ApplyProblem,
         validate::ValidatedCluster,
@@ -82,12 +83,15 @@ impl Resource for PodMonitor {
     }
 }
 
-/// The PodMonitor: the port `metrics` of each instance, with the labels `namespace`, `pod` and `cluster`, as the operator's own metrics have.
+/// The PodMonitor: the port `metrics` of each instance and pooler, with the labels `namespace`, `pod` and `cluster`, as the operator's own metrics have.
 #[must_use]
 pub fn build_pod_monitor(cluster: &ValidatedCluster) -> PodMonitor {
     let cluster_label = keys::CLUSTER.replace(['.', '/', '-'], "_");
+    let mut selected = selector_labels(&cluster.name);
+    let poolers = [PoolerTarget::Primary, PoolerTarget::Replicas].map(|target| pooler_app(target).to_owned());
+    let apps: Vec<String> = selected.remove(keys::NAME).into_iter().chain(poolers).collect();
     let spec = json!({
-        "selector": {"matchLabels": selector_labels(&cluster.name)},
+        "selector": {"matchLabels": selected, "matchExpressions": [{"key": keys::NAME, "operator": "In", "values": apps}]},
         "podMetricsEndpoints": [{
             "port": "metrics",
             "path": "/metrics",
@@ -190,9 +194,10 @@ mod tests {
         assert_eq!(object["kind"], "PodMonitor");
         assert_eq!(object["metadata"]["ownerReferences"][0]["controller"], true);
         let spec = &object["spec"];
+        assert_eq!(spec["selector"]["matchLabels"], json!({"pgherd.dev/cluster": "shop"}));
         assert_eq!(
-            spec["selector"]["matchLabels"],
-            json!({"app.kubernetes.io/name": "postgresql", "pgherd.dev/cluster": "shop"})
+            spec["selector"]["matchExpressions"][0]["values"],
+            json!(["postgresql", "pgbouncer", "pgbouncer-ro"])
         );
         let endpoint = &spec["podMetricsEndpoints"][0];
         assert_eq!(endpoint["port"], "metrics");
