@@ -17,5 +17,7 @@ spec:
     memoryGuard: Enabled
     # This is the default too. After a restart, the instance reads the pages that were in use before.
     cacheWarming: Enabled
+    # A query of several lines stays one line in the log.
+    logFormat: JSON
     parameters:
       work_mem: 32MB

@@ -45,7 +45,8 @@ pub use self::{
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
     postgresql::{
-        CacheWarming, ExtensionImage, HbaMethod, HbaRule, MemoryGuard, OutsideReplica, Postgresql, Tls, TlsMode,
+        CacheWarming, ExtensionImage, HbaMethod, HbaRule, LogFormat, MemoryGuard, OutsideReplica, Postgresql, Tls,
+        TlsMode,
     },
     scripts::{Script, ScriptRun, ScriptStatus},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},

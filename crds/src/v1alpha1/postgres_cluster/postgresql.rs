@@ -33,6 +33,20 @@ pub struct Postgresql {
     /// Whether a new primary and a restarted instance warm their cache. A change needs no restart. Default: `Enabled`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache_warming: Option<CacheWarming>,
+    /// The format of PostgreSQL's log. A change needs no restart. Default: `Text`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_format: Option<LogFormat>,
+}
+
+/// The format of PostgreSQL's log. With `JSON`, each record is one line. Default: `Text`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum LogFormat {
+    /// As PostgreSQL writes it.
+    #[default]
+    Text,
+    /// One object for each record.
+    #[serde(rename = "JSON")]
+    Json,
 }
 
 /// How an instance fills its cache. `Enabled`: it reads the pages of the primary's buffers before a switchover, and after a failover

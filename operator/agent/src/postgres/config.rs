@@ -24,6 +24,7 @@ use pgherd_core::{
 use self::started::Started;
 use super::{
     conninfo::render_receiver_conninfo,
+    log_json,
     slot_files::observe_slots,
     stray::postmaster,
     upstream::Upstream,
@@ -169,6 +170,8 @@ fn build_conf_input(
             })
         }
     };
+    let mut fitted = started.fit(config, segment_bytes);
+    fitted.extend(config.logs_json.then(|| ("log_line_prefix".to_owned(), log_json::PREFIX.to_owned())));
     Ok(ConfInput {
         cluster: config.cluster.clone(),
         socket_dir: layout.socket_dir.display().to_string(),
@@ -188,7 +191,7 @@ fn build_conf_input(
         keeps_files: may_exist(&layout.kept_wal()),
         parameters: with_wal_limits(config.parameters.clone(), observe_wal_room(layout), segment_bytes),
         segment_bytes,
-        fitted: started.fit(config, segment_bytes),
+        fitted,
         inherited: keep_inherited(&layout.pgdata).map_err(|(path, source)| ConfigError { path, source })?,
         slots: observe_slots(&layout.pgdata),
         extension_paths: merge_conf(&[&extensions::read_settings(&layout.extensions)]),

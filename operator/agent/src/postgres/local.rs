@@ -82,6 +82,7 @@ impl LocalPostgres {
     #[must_use]
     pub fn new(layout: Layout, pod: &str, config: watch::Receiver<Arc<InstanceConfig>>) -> Self {
         let process = Process::new(layout.clone());
+        process.log().config.get_or_init(|| config.clone());
         let lockout = watch::Sender::new(LockoutWatch::new(&layout, process.log()));
         Self {
             process,

@@ -14,14 +14,16 @@ use std::{
     thread,
 };
 
-use pgherd_core::agent_api::PlainRefusals;
+use pgherd_core::agent_api::{InstanceConfig, PlainRefusals};
 use tokio::{
     io::{AsyncRead, AsyncReadExt},
     process::ChildStderr,
+    sync::watch,
 };
 
 use super::{
     log_clues::Clues,
+    log_json::JsonLog,
     log_recovery::RecoveryLog,
     log_repeats::Repeats,
     log_workers::{WorkerFailure, WorkerLog},
@@ -62,6 +64,8 @@ pub struct LogWatch {
     first_panic: Mutex<Option<String>>,
     plain_clients: Mutex<PlainClients>,
     workers: Mutex<WorkerLog>,
+    /// Says in which format the log is passed on.
+    pub(super) config: OnceLock<watch::Receiver<Arc<InstanceConfig>>>,
     pub clues: Clues,
 }
 
@@ -245,27 +249,31 @@ pub fn follow(stderr: ChildStderr, watch: Arc<LogWatch>) {
 
 async fn pass_on(mut stderr: impl AsyncRead + Unpin, watch: Arc<LogWatch>, out: SyncSender<Vec<u8>>) {
     let (mut lines, mut dropped) = (Lines::default(), 0_usize);
-    let (mut piece, mut repeats) = (vec![0; PIECE], Repeats::default());
+    let (mut piece, mut repeats, mut json) = (vec![0; PIECE], Repeats::default(), JsonLog::default());
     while let Ok(length) = stderr.read(&mut piece).await {
         let bytes = piece.get(..length).unwrap_or_default();
-        if bytes.is_empty() {
-            watch.clues.note_end();
-            return;
-        }
         lines.feed(bytes, |line| watch.note_line(line));
         if repeats.is_repeat(bytes) {
             continue;
         }
+        let is_json = watch.config.get().is_some_and(|config| config.borrow().logs_json);
+        let render = |json: &mut JsonLog, bytes: &[u8]| {
+            if is_json { json.feed(bytes, bytes.len() < PIECE) } else { bytes.to_vec() }
+        };
         if dropped > 0 {
             let text = format!(
                 "\npgherd: {dropped} bytes of PostgreSQL's log were dropped, because the container's log was not read in time\n"
             );
-            if out.try_send(text.into_bytes()).is_ok() {
+            if out.try_send(render(&mut JsonLog::default(), text.as_bytes())).is_ok() {
                 dropped = 0;
             }
         }
-        if let Err(TrySendError::Full(lost)) = out.try_send(bytes.to_vec()) {
+        if let Err(TrySendError::Full(lost)) = out.try_send(render(&mut json, bytes)) {
             dropped = dropped.saturating_add(lost.len());
+        }
+        if bytes.is_empty() {
+            watch.clues.note_end();
+            return;
         }
     }
 }

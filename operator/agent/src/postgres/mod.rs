@@ -21,6 +21,7 @@ pub mod local;
 pub(crate) mod lockout;
 pub mod log;
 pub mod log_clues;
+mod log_json;
 pub mod log_recovery;
 mod log_repeats;
 pub mod log_workers;

@@ -136,6 +136,7 @@ pub fn validate_cluster(
         hba,
         plain_clients: spec.tls.as_ref().is_some_and(|tls| tls.mode == Some(TlsMode::Optional)),
         memory_guard: spec.postgresql.as_ref().and_then(|postgresql| postgresql.memory_guard).unwrap_or_default(),
+        log_format: spec.postgresql.as_ref().and_then(|postgresql| postgresql.log_format).unwrap_or_default(),
         cache_warming: spec.postgresql.as_ref().and_then(|postgresql| postgresql.cache_warming).unwrap_or_default(),
         services: pods::validate_services(spec, &mut problems),
         network_policy: network_policy::validate_network_policy(spec, &mut problems),

@@ -175,6 +175,9 @@ pub struct InstanceConfig {
     /// `spec.postgresql.cacheWarming` is `Disabled`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_warming: bool,
+    /// `spec.postgresql.logFormat` is `JSON`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub logs_json: bool,
     /// Poolers ask this cluster for clients' password verifiers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_pooler: bool,
@@ -278,6 +281,7 @@ impl InstanceConfig {
             superuser_clients: false,
             is_memory_unguarded: false,
             skips_warming: false,
+            logs_json: false,
             has_pooler: false,
             has_client_ca: false,
             external_passwords: Vec::new(),

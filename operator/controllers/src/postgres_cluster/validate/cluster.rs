@@ -17,7 +17,7 @@ use pgherd_crds::{
     names::keys,
     v1alpha1::{
         postgres_cluster::{
-            CacheWarming, DisruptionBudget, MemoryGuard, ReplicaSource, Services, SynchronousMode, WritesGo,
+            CacheWarming, DisruptionBudget, LogFormat, MemoryGuard, ReplicaSource, Services, SynchronousMode, WritesGo,
         },
         role::ClusterRole,
     },
@@ -100,6 +100,7 @@ pub struct ValidatedCluster {
     /// `spec.tls.mode` is `Optional`.
     pub plain_clients: bool,
     pub memory_guard: MemoryGuard,
+    pub log_format: LogFormat,
     pub cache_warming: CacheWarming,
     /// What the Services for clients have besides.
     pub services: Services,

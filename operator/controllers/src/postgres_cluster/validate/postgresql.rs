@@ -9,7 +9,10 @@ use pgherd_core::{
         parameters::{normalize_parameters, validate_parameters},
     },
 };
-use pgherd_crds::{PostgresClusterSpec, v1alpha1::postgres_cluster::HbaMethod};
+use pgherd_crds::{
+    PostgresClusterSpec,
+    v1alpha1::postgres_cluster::{HbaMethod, LogFormat},
+};
 
 use super::Problems;
 
@@ -26,6 +29,13 @@ pub(super) fn validate_postgresql(
     }
     for error in validate_parameters(given.texts()).err().unwrap_or_default() {
         problems.add(format!("spec.postgresql.parameters.{}", error.name), format!("{}; {}", error.why, error.fix));
+    }
+    let prefix = given.texts().keys().find(|name| name.eq_ignore_ascii_case("log_line_prefix"));
+    if let (Some(name), Some(LogFormat::Json)) = (prefix, postgresql.log_format) {
+        problems.add(
+            format!("spec.postgresql.parameters.{name}"),
+            "a log with logFormat: JSON has no prefix; remove one of the two",
+        );
     }
     let method = |method| match method {
         HbaMethod::ScramSha256 => "scram-sha-256",

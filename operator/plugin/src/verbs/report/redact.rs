@@ -54,6 +54,7 @@ impl Redactor {
 
     /// The log, and how many lines were left out.
     pub(super) fn log(&self, log: &str) -> (String, usize) {
+        let log: String = log.lines().map(|line| render_record(line).unwrap_or_else(|| format!("{line}\n"))).collect();
         let (mut kept, mut message_start) = (Vec::new(), 0);
         for line in log.lines() {
             if line.ends_with(" at RAISE") {
@@ -100,6 +101,24 @@ impl Redactor {
     }
 }
 
+/// A record of PostgreSQL's JSON log as text, so that the same rules clean both formats. None for any other line.
+fn render_record(line: &str) -> Option<String> {
+    let record = serde_json::from_str::<Value>(line).ok().filter(|record| record["logger"] == "postgres")?;
+    let prefix = record.given("timestamp").map(|time| format!("{time} [{}] ", record["pid"]));
+    let render = |(label, key): (&str, &str)| {
+        let start = prefix.as_ref().map(|prefix| format!("{prefix}{label}:  ")).unwrap_or_default();
+        Some(format!("{start}{}\n", record.given(key)?.replace('\n', "\n\t")))
+    };
+    let parts = [
+        (record.text("error_severity"), "message"),
+        ("DETAIL", "detail"),
+        ("HINT", "hint"),
+        ("CONTEXT", "context"),
+        ("STATEMENT", "statement"),
+    ];
+    Some(parts.into_iter().filter_map(render).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -124,6 +143,9 @@ mod tests {
             "host=db password='a \\' hush' PGPASSWORD=hush",
             "alter role app PASSWORD 'hush'",
             r#"{"password":"hush"}"#,
+            r#"{"logger":"postgres","timestamp":"t","error_severity":"LOG","message":"statement: a\nhush","detail":"hush"}"#,
+            r#"{"logger":"postgres","timestamp":"t","error_severity":"ERROR","message":"hush","context":"line 1 at RAISE"}"#,
+            r#"{"logger":"postgres","message":"\thush\nhush"}"#,
             "SCRAM-SHA-256$4096:hush==$hush:hush= AGE-SECRET-KEY-1hush md5abcdefabcdefabcdefabcdefabcdef12",
             "a program printed hush-env",
         ] {
