@@ -67,8 +67,9 @@ async fn check_logs(cluster: &Cluster) -> Result<()> {
     let forbidden = ["ERROR:  replication slot", "Some("];
     let instances = "--selector=app.kubernetes.io/name=postgresql";
     let logs = kubectl(&cluster.namespace, &["logs", instances, "-c", "postgres", "--tail=-1"]).await?;
+    // The message stands once at the top, and once in `fields`.
     let is_wrong =
-        |line: &&str| line.matches("\"message\":").count() > 1 || forbidden.iter().any(|words| line.contains(words));
+        |line: &&str| line.matches("\"message\":").count() > 2 || forbidden.iter().any(|words| line.contains(words));
     let wrong: Vec<&str> = logs.lines().filter(is_wrong).collect();
     claim(logs.contains("\"message\":") && wrong.is_empty(), || format!("the instances have logged {wrong:?}"))
 }

@@ -261,7 +261,7 @@ fn kill_everything(pgdata: &Path, agent: Pid) {
 
 /// One JSON line, like the agent's logs.
 fn say(level: &str, message: &str) {
-    let line = serde_json::json!({"timestamp": jiff::Timestamp::now().to_string(), "level": level.to_uppercase(), "target": "pgherd_agent::process::supervisor", "fields": {"message": message}});
+    let line = serde_json::json!({"timestamp": jiff::Timestamp::now().to_string(), "level": level.to_uppercase(), "target": "pgherd_agent::process::supervisor", "fields": {"message": message}, "message": message});
     println!("{line}");
 }
 
