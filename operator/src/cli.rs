@@ -3,6 +3,7 @@
 use std::{error::Error, path::PathBuf, process::ExitCode};
 
 use clap::{Parser, Subcommand};
+use pgherd_agent::postgres::extensions::copy;
 use pgherd_controllers::settings::OperatorArgs;
 
 use crate::commands::standalone::{
@@ -71,7 +72,14 @@ pub enum Command {
     AgentInstall,
     /// Copies the files of the extension image that it runs in into the pod.
     #[command(hide = true)]
-    ExtensionCopy { name: String, system_libraries: Vec<String> },
+    ExtensionCopy {
+        name: String,
+        system_libraries: Vec<String>,
+        #[arg(long)]
+        lib_folder: Option<String>,
+        #[arg(long)]
+        share_folder: Option<String>,
+    },
     /// Checks that PostgreSQL can load the extension images of the pod.
     #[command(hide = true)]
     ExtensionCheck,
@@ -149,8 +157,8 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::AgentMain => Ok(pgherd_agent::run_main()),
         Command::LocalBackup => crate::commands::backup::local::child::run(),
         Command::AgentInstall => Ok(pgherd_agent::install()),
-        Command::ExtensionCopy { name, system_libraries } => {
-            Ok(pgherd_agent::postgres::extensions::copy::run(&name, &system_libraries))
+        Command::ExtensionCopy { name, system_libraries, lib_folder, share_folder } => {
+            Ok(copy::run(&name, &copy::Folders { lib: lib_folder, share: share_folder, system_libraries }))
         }
         Command::ExtensionCheck => Ok(pgherd_agent::postgres::extensions::check::run()?),
         Command::Pooler => Ok(pgherd_agent::features::pooler::run()),

@@ -71,7 +71,7 @@ pub enum MemoryGuard {
     Disabled,
 }
 
-/// An image with an extension's modules in `/lib`, and its control files and scripts in `/share/extension`.
+/// An image with an extension's modules, control files and scripts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ExtensionImage {
@@ -83,6 +83,14 @@ pub struct ExtensionImage {
     #[x_kube(validation = Rule::new("self.matches('^[A-Za-z0-9][A-Za-z0-9._/:@-]*$')").message("image must be an image reference without spaces"))]
     #[schemars(length(min = 1, max = 500))]
     pub image: String,
+    /// The image's folder with the modules, such as `usr/lib/postgresql/18/lib`. Default: `lib`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 100))]
+    pub lib_folder: Option<String>,
+    /// The image's folder that contains the folder `extension`, such as `usr/share/postgresql/18`. Default: `share`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 100))]
+    pub share_folder: Option<String>,
     /// Folders of the image with shared libraries that the extension needs, such as `system`. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 10), inner(length(min = 1, max = 100)))]

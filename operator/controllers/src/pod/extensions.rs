@@ -48,7 +48,10 @@ pub fn add_containers(pod: &mut PodSpec, images: &[ExtensionImage]) {
     };
     let folder = mount(VOLUME, paths::EXTENSIONS);
     let copy = |image: &ExtensionImage| {
-        let arguments = ["extension-copy".to_owned(), image.name.clone()].into_iter();
+        let arguments = ["extension-copy".to_owned(), image.name.clone()]
+            .into_iter()
+            .chain(image.lib_folder.iter().map(|folder| format!("--lib-folder={folder}")))
+            .chain(image.share_folder.iter().map(|folder| format!("--share-folder={folder}")));
         Container {
             name: format!("{PREFIX}{}", image.name),
             image: Some(image.image.clone()),

@@ -10,30 +10,44 @@ use std::{
 
 use pgherd_core::agent_api::paths;
 
-use super::{ExtensionError, ImageFiles, remove_stale_folder, report};
+use super::{ExtensionError, list_stems, remove_stale_folder, report};
 use crate::volume::folders::surely_exists;
 
-/// Copies the files of the image that this program runs in.
-#[must_use]
-pub fn run(name: &str, system_libraries: &[String]) -> ExitCode {
-    report(copy_image(Path::new("/"), Path::new(paths::EXTENSIONS), name, system_libraries))
+/// The folders of an image that the spec names.
+#[derive(Debug, Default)]
+pub struct Folders {
+    pub lib: Option<String>,
+    pub share: Option<String>,
+    pub system_libraries: Vec<String>,
 }
 
-fn copy_image(image: &Path, root: &Path, name: &str, system_libraries: &[String]) -> Result<(), ExtensionError> {
-    let source = ImageFiles { name: name.to_owned(), folder: image.to_owned() };
+/// Copies the files of the image that this program runs in. In the pod, they always are in `lib` and `share`.
+#[must_use]
+pub fn run(name: &str, folders: &Folders) -> ExitCode {
+    report(copy_image(Path::new("/"), Path::new(paths::EXTENSIONS), name, folders))
+}
+
+fn copy_image(image: &Path, root: &Path, name: &str, folders: &Folders) -> Result<(), ExtensionError> {
+    let require = |field, folder: String| match image.join(&folder).is_dir() {
+        true => Ok(()),
+        false => Err(ExtensionError::NoFolder { name: name.to_owned(), field, folder }),
+    };
+    folders.lib.iter().try_for_each(|folder| require("libFolder", folder.clone()))?;
+    folders.share.iter().try_for_each(|folder| require("shareFolder", format!("{folder}/extension")))?;
+    let lib = image.join(folders.lib.as_deref().unwrap_or("lib"));
+    let share = image.join(folders.share.as_deref().unwrap_or("share"));
     // A whole operating system has /lib as well, but as a link to /usr/lib.
-    let has_modules = !source.libraries().is_symlink() && !source.list_modules().is_empty();
-    if source.list_extensions().is_empty() && !has_modules {
+    let has_modules = !lib.is_symlink() && !list_stems(&lib, "so").is_empty();
+    if list_stems(&share.join("extension"), "control").is_empty() && !has_modules {
         return Err(ExtensionError::NoExtension(name.to_owned()));
     }
-    if let Some(folder) = system_libraries.iter().find(|folder| !image.join(folder).is_dir()) {
-        return Err(ExtensionError::NoSystemFolder { name: name.to_owned(), folder: folder.clone() });
-    }
+    folders.system_libraries.iter().try_for_each(|folder| require("systemLibraries", folder.clone()))?;
     let target = root.join(name);
     // The container runs again after a restart of its node.
     remove_stale_folder(&target).map_err(ExtensionError::file("remove", &target))?;
-    for folder in ["lib", "share"].into_iter().chain(system_libraries.iter().map(String::as_str)) {
-        let (from, to) = (image.join(folder), target.join(folder));
+    let system = folders.system_libraries.iter().map(|folder| (image.join(folder), folder.as_str()));
+    for (from, folder) in [(lib, "lib"), (share, "share")].into_iter().chain(system) {
+        let to = target.join(folder);
         if from.is_dir() && !surely_exists(&to) {
             copy_folder(&from, &to).map_err(ExtensionError::file("copy", &from))?;
         }
@@ -82,6 +96,24 @@ mod tests {
         fs::write(root.join(path), text).unwrap();
     }
 
+    fn with_system() -> Folders {
+        Folders { system_libraries: vec!["system".to_owned()], ..Folders::default() }
+    }
+
+    #[test]
+    fn files_from_other_folders_are_copied_to_the_usual_ones() {
+        let (image, root) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let folders =
+            Folders { lib: Some("usr/lib/18".into()), share: Some("usr/share/18".into()), ..Folders::default() };
+        write(image.path(), "usr/lib/18/vchord.so", "");
+        let refusal = copy_image(image.path(), root.path(), "v", &folders).unwrap_err().to_string();
+        assert!(refusal.contains("shareFolder: the image has no folder usr/share/18/extension"), "{refusal}");
+        write(image.path(), "usr/share/18/extension/vchord.control", "");
+        copy_image(image.path(), root.path(), "v", &folders).unwrap();
+        let [files] = list_images(root.path()).try_into().unwrap();
+        assert_eq!([files.list_extensions(), files.list_modules()], [["vchord"], ["vchord"]]);
+    }
+
     #[test]
     fn modules_scripts_and_system_libraries_are_copied_also_a_second_time() {
         let (image, root) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
@@ -94,7 +126,7 @@ mod tests {
         symlink("libgeos.so.1.2", image.join("system/libgeos.so.1")).unwrap();
         symlink(image.join("elsewhere/libblas.so"), image.join("system/libblas.so")).unwrap();
         for _ in 0..2 {
-            copy_image(image, root, "gis", &["system".to_owned()]).unwrap();
+            copy_image(image, root, "gis", &with_system()).unwrap();
         }
         let [files] = list_images(root).try_into().unwrap();
         assert_eq!((files.list_extensions(), files.list_modules()), (vec!["gis".to_owned()], vec!["gis-3".to_owned()]));
@@ -107,7 +139,7 @@ mod tests {
     #[test]
     fn an_image_without_an_extension_or_without_the_named_folder_is_refused() {
         let (image, root) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let refusal = || copy_image(image.path(), root.path(), "gis", &["system".to_owned()]).unwrap_err().to_string();
+        let refusal = || copy_image(image.path(), root.path(), "gis", &with_system()).unwrap_err().to_string();
         assert!(refusal().contains("extensionImages[gis].image is not an extension image"), "{}", refusal());
         write(image.path(), "lib/gis.so", "");
         assert!(refusal().contains("systemLibraries: the image has no folder system"), "{}", refusal());

@@ -40,13 +40,11 @@ pub enum ExtensionError {
     #[error(transparent)]
     Program(#[from] ProgramError),
     #[error(
-        "spec.postgresql.extensionImages[{0}].image is not an extension image: it needs modules in /lib, or control files in /share/extension"
+        "spec.postgresql.extensionImages[{0}].image is not an extension image: it needs modules in /lib, or control files in /share/extension; name other folders in libFolder and shareFolder"
     )]
     NoExtension(String),
-    #[error(
-        "spec.postgresql.extensionImages[{name}].systemLibraries: the image has no folder {folder}; correct or remove it"
-    )]
-    NoSystemFolder { name: String, folder: String },
+    #[error("spec.postgresql.extensionImages[{name}].{field}: the image has no folder {folder}; correct or remove it")]
+    NoFolder { name: String, field: &'static str, folder: String },
     #[error(
         "spec.postgresql.extensionImages[{name}].image can't be loaded: choose one that is built for PostgreSQL {major} on the same operating system, \
          and name the folder of its libraries in systemLibraries. PostgreSQL says: {said}"

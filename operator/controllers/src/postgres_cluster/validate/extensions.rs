@@ -64,9 +64,16 @@ pub(super) fn validate_extensions(
     for (index, image) in list_asked(cluster).iter().enumerate() {
         let field = format!("{FIELD}[{index}]");
         check_short_name(&field, &image.name, problems);
-        if let Some(folder) = image.system_libraries.iter().flatten().find(|folder| !is_plain_folder(folder)) {
-            let message = format!("\"{folder}\" is not a folder of the image: write a relative path, such as system");
-            problems.add(format!("{field}.systemLibraries"), message);
+        for (name, folders, example) in [
+            ("libFolder", image.lib_folder.as_slice(), "usr/lib/postgresql/18/lib"),
+            ("shareFolder", image.share_folder.as_slice(), "usr/share/postgresql/18"),
+            ("systemLibraries", image.system_libraries.as_deref().unwrap_or_default(), "system"),
+        ] {
+            if let Some(folder) = folders.iter().find(|folder| !is_plain_folder(folder)) {
+                let message =
+                    format!("\"{folder}\" is not a folder of the image: write a relative path, such as {example}");
+                problems.add(format!("{field}.{name}"), message);
+            }
         }
     }
     let (spec, extensions) = (&cluster.spec, ExtensionImages::of(cluster));

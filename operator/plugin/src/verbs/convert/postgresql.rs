@@ -63,6 +63,12 @@ pub(super) fn convert(old: &Field<'_>, spec: &mut Value) {
             &mut new,
             &[("name", "name"), ("image.reference", "image"), ("ld_library_path", "systemLibraries")],
         );
+        for (old_field, new_field) in [("dynamic_library_path", "libFolder"), ("extension_control_path", "shareFolder")]
+        {
+            // A further folder is reported as a field that was not translated.
+            let folder = extension.get(old_field).items().first().and_then(Field::take_text);
+            set(&mut new, new_field, folder.map(|folder| folder.trim_matches('/')));
+        }
         match new.get("image") {
             Some(_) => push(spec, "postgresql.extensionImages", new),
             None => extension.refuse("Name its image in postgresql.extensionImages."),
