@@ -1,5 +1,8 @@
 //! Every label, annotation and derived object name. Object names come from here and from nowhere else.
 
+/// The longest name of a cluster. The names of its objects are longer, and may have only 63 characters.
+pub const MAX_CLUSTER_LENGTH: usize = 40;
+
 /// Label and annotation keys.
 pub mod keys {
     /// Label: the cluster that an object belongs to.

@@ -5,6 +5,7 @@ use std::net::Ipv6Addr;
 use pgherd_core::postgres::version::SUPPORTED;
 use pgherd_crds::{
     PostgresClusterSpec,
+    names::MAX_CLUSTER_LENGTH,
     v1alpha1::shared::{CredentialsReference, ObjectStore},
 };
 use pgherd_encryption::keys::parse_recipient;
@@ -18,7 +19,7 @@ pub(super) fn check_names(name: &str, spec: &PostgresClusterSpec, problems: &mut
     let inner = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     let well_formed =
         name.starts_with(|c: char| c.is_ascii_lowercase()) && !name.ends_with('-') && name.chars().all(inner);
-    if !well_formed || name.len() > 40 {
+    if !well_formed || name.len() > MAX_CLUSTER_LENGTH {
         problems.add("metadata.name", "must be 1 to 40 characters of a-z, 0-9 and '-', beginning with a letter");
     }
     if spec.instances > 100 {

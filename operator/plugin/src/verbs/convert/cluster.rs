@@ -1,5 +1,6 @@
 //! Translates a Cluster with the objects that belong to it. This file has the fields about pods, volumes and the network.
 
+use pgherd_crds::names::{MAX_CLUSTER_LENGTH, keys};
 use serde_json::{Value, json};
 
 use super::{
@@ -35,7 +36,6 @@ const OF_VOLUMES: &[(&str, &str)] = &[
     ("storageClass", "storageClassName"),
     ("pvcTemplate.volumeAttributesClassName", "volumeAttributesClassName"),
 ];
-const MAX_NAME_LENGTH: usize = 40;
 const EACH_NODE: &str = "kubernetes.io/hostname";
 
 /// The PostgresCluster comes first in the result.
@@ -46,10 +46,10 @@ pub(super) fn convert(source: &Source, all: &[Source], suffix: &str) -> Vec<Valu
     }) {
         source.root().note(Verdict::NeedsYou, format!("Another Cluster is called {name}. Choose another --suffix."));
     }
-    if name.len() > MAX_NAME_LENGTH {
+    if name.len() > MAX_CLUSTER_LENGTH {
         source.root().note(
             Verdict::NeedsYou,
-            format!("Shorten the name {name} to {MAX_NAME_LENGTH} characters, in all objects."),
+            format!("Shorten the name {name} to {MAX_CLUSTER_LENGTH} characters, in all objects."),
         );
     }
     for text in [
@@ -107,7 +107,7 @@ fn convert_availability(old: &Field<'_>, spec: &mut Value) {
 
 fn convert_placement(old: &Field<'_>, spec: &mut Value, name: &str) {
     let key = old.get("affinity.topologyKey").take_text().unwrap_or(EACH_NODE);
-    let labels = json!({"pgherd.dev/cluster": name});
+    let labels = json!({keys::CLUSTER: name});
     let term = json!({"topologyKey": key, "labelSelector": {"matchLabels": labels}});
     let is_enabled = old.value.at("affinity.enablePodAntiAffinity") != false;
     if is_enabled && old.get("affinity.podAntiAffinityType").take_if("required") {
