@@ -240,6 +240,9 @@ pub(crate) struct Convert {
     /// The new cluster is called NAME-SUFFIX, so that it can run beside the old one
     #[arg(long, default_value = "pg", value_parser = parse_name)]
     pub suffix: String,
+    /// The new cluster copies the old one and follows it by streaming, until you take over
+    #[arg(long)]
+    pub follow: bool,
 }
 
 #[derive(Debug, Args)]

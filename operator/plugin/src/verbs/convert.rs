@@ -46,7 +46,7 @@ pub(crate) fn run(cli: &Cli, call: &Convert) -> Result<i32> {
             );
         }
     }
-    let conversion = convert(documents, cli.connection.namespace.as_deref(), &call.suffix);
+    let conversion = convert(documents, cli.connection.namespace.as_deref(), call);
     if conversion.objects.is_empty() {
         return Err(Error::WrongCall(
             "The input has no named Cluster of postgresql.cnpg.io. Add its file with -f.".to_owned(),
@@ -77,9 +77,9 @@ fn print(conversion: &Conversion) -> Result<()> {
 }
 
 /// Objects without a namespace get `namespace`.
-fn convert(documents: Vec<Value>, namespace: Option<&str>, suffix: &str) -> Conversion {
+fn convert(documents: Vec<Value>, namespace: Option<&str>, call: &Convert) -> Conversion {
     let sources: Vec<Source> = documents.into_iter().map(|document| Source::new(document, namespace)).collect();
     let clusters = sources.iter().filter(|source| source.kind == Kind::Cluster);
-    let objects = clusters.flat_map(|old| cluster::convert(old, &sources, suffix)).collect();
+    let objects = clusters.flat_map(|old| cluster::convert(old, &sources, call)).collect();
     Conversion { objects, notes: sources.into_iter().flat_map(leftovers::list_notes).collect() }
 }

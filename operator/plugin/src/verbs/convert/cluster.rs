@@ -7,7 +7,7 @@ use super::{
     backups, postgresql, roles,
     source::{Field, Kind, Source, Verdict, push, set},
 };
-use crate::json::Fields;
+use crate::{cli::Convert, json::Fields};
 
 const SAME: &[&str] = &[
     "instances",
@@ -39,7 +39,8 @@ const OF_VOLUMES: &[(&str, &str)] = &[
 const EACH_NODE: &str = "kubernetes.io/hostname";
 
 /// The PostgresCluster comes first in the result.
-pub(super) fn convert(source: &Source, all: &[Source], suffix: &str) -> Vec<Value> {
+pub(super) fn convert(source: &Source, all: &[Source], call: &Convert) -> Vec<Value> {
+    let suffix = &call.suffix;
     let (old, name) = (source.spec(), format!("{}-{suffix}", source.document.name()));
     if all.iter().any(|other| {
         other.kind == Kind::Cluster && other.namespace == source.namespace && other.document.name() == name
@@ -53,7 +54,6 @@ pub(super) fn convert(source: &Source, all: &[Source], suffix: &str) -> Vec<Valu
         );
     }
     for text in [
-        format!("{name} starts empty. Bring the data over with spec.migration."),
         format!("Clients connect to {name}-rw or {name}-ro, and need TLS unless you set tls.mode: Optional."),
         "Metrics have other names, without the prefix cnpg_.".to_owned(),
     ] {
@@ -75,9 +75,44 @@ pub(super) fn convert(source: &Source, all: &[Source], suffix: &str) -> Vec<Valu
     for pooler in source.list_related(all, Kind::Pooler) {
         convert_pooler(&pooler.spec(), &mut spec, &name);
     }
-    let scripts = roles::convert(source, all, &mut spec, &name);
+    let database = roles::convert(source, all, &mut spec, &name);
+    let scripts = if call.follow {
+        follow(source, &mut spec, &name);
+        None
+    } else {
+        source.root().note(
+            Verdict::Differs,
+            format!("{name} starts empty. Bring the data over with --follow, or with spec.migration."),
+        );
+        roles::convert_initdb(source, &mut spec, &name, database)
+    };
     let schedules = backups::convert(source, all, &mut spec, &name, suffix);
     [source.build_object("PostgresCluster", &name, spec)].into_iter().chain(scripts).chain(schedules).collect()
+}
+
+/// Makes the new cluster a standby of the old one, whose data already has all that its bootstrap made.
+fn follow(source: &Source, spec: &mut Value, name: &str) {
+    let (old, secret) = (source.document.name(), format!("{name}-source"));
+    source.spec().get("bootstrap").take();
+    set(
+        spec,
+        "bootstrap.recovery",
+        json!({"from": {"connectionSecretRef": {"name": secret}}, "target": {"standby": {}}}),
+    );
+    source.root().note(
+        Verdict::NeedsYou,
+        format!(
+            "Create the Secret {secret}, with the uri of a replication login at {old}-rw, and the ca.crt of {old}-ca."
+        ),
+    );
+    for role in spec.items("roles").iter().filter(|role| role["login"] != false && role["passwordSecretRef"].is_null())
+    {
+        let advice = format!(
+            "Give the role {} a passwordSecretRef with its present password, which pgherd would otherwise replace.",
+            role.text("name")
+        );
+        source.root().note(Verdict::NeedsYou, advice);
+    }
 }
 
 fn convert_availability(old: &Field<'_>, spec: &mut Value) {

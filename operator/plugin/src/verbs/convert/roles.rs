@@ -18,10 +18,9 @@ const ATTRIBUTES: &[&str] = &[
 ];
 const PASSWORD: &str = "passwordSecretRef.name";
 
-/// Returns the ConfigMap with the scripts, if the Cluster has SQL in its spec.
-pub(super) fn convert(source: &Source, all: &[Source], spec: &mut Value, name: &str) -> Option<Value> {
+/// Returns the name of the application's database.
+pub(super) fn convert<'a>(source: &'a Source, all: &[Source], spec: &mut Value, name: &str) -> &'a str {
     let old = source.spec();
-    let initdb = old.get("bootstrap.initdb");
     let first = old.get("bootstrap").entries().pop().map_or_else(|| old.get("bootstrap.initdb"), |(_, way)| way);
     let database = first.get("database").take_text().unwrap_or("app");
     let owner = first.get("owner").take_text().unwrap_or(database);
@@ -48,7 +47,12 @@ pub(super) fn convert(source: &Source, all: &[Source], spec: &mut Value, name: &
         convert_database(&database, &mut roles);
     }
     set(spec, "roles", roles);
+    database
+}
 
+/// Returns the ConfigMap with the scripts, if the Cluster has SQL in its spec.
+pub(super) fn convert_initdb(source: &Source, spec: &mut Value, name: &str, database: &str) -> Option<Value> {
+    let initdb = source.spec().get("bootstrap.initdb");
     // CloudNativePG's default locale is C.
     let mut settings = json!({"locale": "C"});
     initdb.copy(&mut settings, &["walSegmentSize"]);

@@ -9,8 +9,12 @@ const SAMPLES: [&str; 3] = [
     include_str!("samples/two-volumes.yaml"),
 ];
 
+fn build_call() -> Convert {
+    Convert { filename: Vec::new(), suffix: "pg".into(), follow: false }
+}
+
 fn convert_text(text: &str) -> Conversion {
-    convert(parse_objects(text).unwrap(), Some("prod"), "pg")
+    convert(parse_objects(text).unwrap(), Some("prod"), &build_call())
 }
 
 fn list_open_fields(conversion: &Conversion) -> Vec<&str> {
@@ -64,8 +68,20 @@ fn a_field_that_is_not_translated_is_named_without_its_value() {
     ] {
         let mut documents = parse_objects(SAMPLES[0]).unwrap();
         set(&mut documents[document], path, value);
-        let conversion = convert(documents, None, "pg");
+        let conversion = convert(documents, None, &build_call());
         assert_eq!(list_open_fields(&conversion), [reported], "{path}");
         assert!(!json!(conversion).to_string().contains("hidden"), "{path}");
+    }
+}
+
+#[test]
+fn a_cluster_that_follows_the_old_one_does_not_repeat_its_bootstrap() {
+    for sample in SAMPLES {
+        let conversion = convert(parse_objects(sample).unwrap(), None, &Convert { follow: true, ..build_call() });
+        let cluster = &conversion.objects[0];
+        let from = json!({"connectionSecretRef": {"name": format!("{}-source", cluster.name())}});
+        assert_eq!(*cluster.at("spec.bootstrap"), json!({"recovery": {"from": from, "target": {"standby": {}}}}));
+        assert!(cluster.at("spec.scripts").is_null());
+        assert!(!list_open_fields(&conversion).is_empty(), "the user has to create the Secret");
     }
 }
