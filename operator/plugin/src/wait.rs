@@ -107,7 +107,8 @@ struct Counter;
 
 impl Counter {
     fn show(begun: Instant) -> Option<Self> {
-        Term::stderr().is_term().then(|| {
+        // Through a pipe, the lines would reach the terminal later, and land behind the counter.
+        (Term::stdout().is_term() && Term::stderr().is_term()).then(|| {
             terminal::prompt(&format!("{:6} s", begun.elapsed().as_secs()));
             Self
         })
