@@ -71,7 +71,7 @@ impl fmt::Display for SwitchoverCause {
         match self {
             Self::Requested => f.write_str("switchover requested"),
             Self::Drain { node } => write!(f, "node {node} is being drained"),
-            Self::Update => f.write_str("the spec has changed, and the primary restarts last"),
+            Self::Update => f.write_str("the instances restart, and the primary is the last"),
             Self::ClaimDeleted => f.write_str("a volume claim of the primary is being deleted"),
             Self::ScaleDown { instances } => write!(f, "the cluster is scaled down to {instances} instance(s)"),
         }

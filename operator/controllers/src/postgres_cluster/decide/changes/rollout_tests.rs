@@ -124,7 +124,7 @@ fn another_image_reaches_the_replicas_then_the_role_moves() {
     else {
         panic!("{:?}", plan.action)
     };
-    assert_eq!(status.reason, "the spec has changed, and the primary restarts last");
+    assert_eq!(status.reason, "the instances restart, and the primary is the last");
     assert!(cluster.rollout().started_at.is_some());
 }
 

@@ -27,7 +27,11 @@ impl Round<'_> {
         };
         let changes = name_changes(worked, &self.input.cluster.rolled).join(", ");
         let state = if changes.is_empty() { "are up to date".to_owned() } else { format!("have the new {changes}") };
-        format!("{} of {replicas} instances {state}; {next}", count_current(self.input, replicas))
+        match count_current(self.input, replicas) {
+            // No pod is outdated until the StatefulSet has the new template.
+            current if current == replicas as usize => next,
+            current => format!("{current} of {replicas} instances {state}; {next}"),
+        }
     }
 
     /// The subject of a sentence about a restart that has to wait.
