@@ -64,6 +64,11 @@ pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> R
     let request = RolesRequest { ends_migration: true, ..RolesRequest::default() };
     let verdict = match keep_roles(context, cluster, Asker::Cluster(&key(cluster)), declared, request).await {
         Err(error) if error.is_too_early() => return again,
+        // No migration names this cluster, so a warning would only mislead during a failover.
+        Err(error) if part == Part::None => {
+            tracing::debug!(%error, "failed to look for the role of an earlier migration");
+            return again;
+        }
         verdict => verdict?,
     };
     if part == Part::None && verdict == Verdict::Done(Vec::new()) {
