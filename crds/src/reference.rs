@@ -77,16 +77,15 @@ pub fn render_reference() -> Result<String, ManifestError> {
         let Some(schema) = published.pointer("/spec/versions/0/schema/openAPIV3Schema") else { continue };
         for part in ["spec", "status"] {
             let Some(node) = schema.get("properties").and_then(|p| p.get(part)) else { continue };
-            push(&mut out, format_args!("\n### {part}\n\n{}\n\n", description(node)));
-            out.push_str("| field | type | |\n|---|---|---|\n");
-            push_fields(&mut out, &mut listed, node, &Table { kind: &names.kind, part }, "");
+            push(&mut out, format_args!("\n### {part}\n\n{}\n", description(node)));
             push_rules(&mut out, node);
+            push_fields(&mut out, &mut listed, node, &Table { kind: &names.kind, part }, "");
         }
     }
     Ok(out)
 }
 
-/// One row a field, those inside it after it.
+/// One list item for each field, followed by those inside it. A table would be too wide for a phone.
 fn push_fields(out: &mut String, listed: &mut Listed, node: &Value, table: &Table<'_>, path: &str) {
     let required: Vec<&str> =
         node.get("required").and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str).collect();
@@ -94,17 +93,18 @@ fn push_fields(out: &mut String, listed: &mut Listed, node: &Value, table: &Tabl
     // All fields of this level come first, so that a shared type is listed at `backup.objectStore` and not inside `backup.mirror`.
     let mut rows = Vec::new();
     for (name, field) in fields {
+        let heading = if path.is_empty() { format!("\n#### {}.{name}\n\n", table.part) } else { String::new() };
         let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };
         let must = if table.part == "spec" && required.contains(&name.as_str()) { ", required" } else { "" };
         let embedded = name == "parameters" || OF_KUBERNETES.contains(&name.as_str());
         let (inner, suffix) = field.get("items").map_or((field, ""), |items| (items, "[]"));
         let reference = if embedded { None } else { listed.refer_or_add(inner, table, &path) };
         if is_name_only(field) {
-            rows.push((format!("| `{path}.name` | string{must} | {} |\n", description(field)), None));
+            rows.push((format!("{heading}- `{path}.name` (string{must}): {}\n", description(field)), None));
             continue;
         }
         let text = listed.describe(field, table, &path) + reference.as_deref().unwrap_or_default();
-        let row = format!("| `{path}` | {}{must} | {text} |\n", type_of(field));
+        let row = format!("{heading}- `{path}` ({}{must}): {text}\n", type_of(field));
         rows.push((row, (!embedded && reference.is_none()).then(|| (inner, path + suffix))));
     }
     for (row, inside) in rows {
@@ -125,7 +125,7 @@ fn push_rules(out: &mut String, node: &Value) {
     let rules = node.get("x-kubernetes-validations").and_then(Value::as_array).into_iter().flatten();
     let messages: Vec<&str> = rules.filter_map(|rule| rule.get("message").and_then(Value::as_str)).collect();
     if !messages.is_empty() {
-        out.push_str("\nBesides:\n\n");
+        out.push_str("\nThese rules apply:\n\n");
     }
     for message in messages {
         push(out, format_args!("- {message}\n"));
@@ -151,10 +151,10 @@ fn type_of(field: &Value) -> String {
     }
 }
 
-/// On one line, with what would break a table escaped.
+/// On one line.
 fn description(node: &Value) -> String {
     let text = node.get("description").and_then(Value::as_str).unwrap_or_default();
-    text.split_whitespace().collect::<Vec<_>>().join(" ").replace('|', "\\|")
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 fn push(out: &mut String, text: std::fmt::Arguments<'_>) {
@@ -169,9 +169,9 @@ mod tests {
     #[test]
     fn the_fields_of_a_shared_type_are_listed_once() {
         let page = render_reference().unwrap();
-        assert!(page.contains("| `tls.secretRef.name` | string |") && !page.contains("| `tls.secretRef` |"));
-        assert_eq!(page.matches("objectStore.bucket` | string, required").count(), 1);
-        let second = page.lines().find(|row| row.starts_with("| `backup.mirror.objectStore` |")).unwrap();
-        assert!(second.ends_with("It has the same fields as `backup.objectStore`. |"), "{second}");
+        assert!(page.contains("- `tls.secretRef.name` (string)") && !page.contains("- `tls.secretRef` "));
+        assert_eq!(page.matches("objectStore.bucket` (string, required").count(), 1);
+        let second = page.lines().find(|row| row.starts_with("- `backup.mirror.objectStore` ")).unwrap();
+        assert!(second.ends_with("It has the same fields as `backup.objectStore`."), "{second}");
     }
 }

@@ -60,8 +60,8 @@ pub enum CacheWarming {
     Disabled,
 }
 
-/// What happens when queries would exceed `resources.limits.memory`. `Enabled`: the largest ones get an error, and the other
-/// sessions go on. `Disabled`: the kernel kills PostgreSQL, which ends all sessions. Default: `Enabled`.
+/// What happens when queries would exceed `resources.limits.memory`. `Enabled`: pgherd ends the largest sessions, and the
+/// others go on. `Disabled`: the kernel kills PostgreSQL, which ends all sessions. Default: `Enabled`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum MemoryGuard {
     /// The largest queries fail.
