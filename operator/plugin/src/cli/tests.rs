@@ -119,3 +119,26 @@ fn the_manual_teaches_no_verb_or_flag_that_the_help_hides() {
         }
     }
 }
+
+#[test]
+fn the_reference_of_the_commands_is_their_help() {
+    let mut page =
+        "<!-- Generated from the plugin's help by `make commands`. Do not edit. -->\n# Command reference\n\n\
+        This is the help of [the kubectl plugin](plugin.md). The options of the first section apply to every command.\n"
+            .to_owned();
+    let cli = Cli::command();
+    let verbs = cli.get_subcommands().filter(|verb| !verb.is_hide_set());
+    let verbs = verbs.map(|verb| {
+        (verb.get_name(), verb.clone().bin_name(format!("kubectl pgherd {}", verb.get_name())).disable_help_flag(true))
+    });
+    for (heading, mut command) in [("All commands", cli.clone())].into_iter().chain(verbs) {
+        let help = command.render_help().to_string();
+        let lines: Vec<&str> = help.trim().lines().map(str::trim_end).collect();
+        page.push_str(&format!("\n## {heading}\n\n```text\n{}\n```\n", lines.join("\n")));
+    }
+    let path = std::path::Path::new(DOCS).join("commands.md");
+    if std::env::var_os("PGHERD_WRITE_COMMANDS").is_some() {
+        std::fs::write(&path, &page).unwrap();
+    }
+    assert!(std::fs::read_to_string(path).unwrap() == page, "the help has changed: run make commands");
+}
