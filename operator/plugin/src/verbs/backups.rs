@@ -2,6 +2,7 @@
 
 use jiff::Zoned;
 use kube::api::ListParams;
+use pgherd_core::postgres::lsn::Lsn;
 use serde_json::{Value, json};
 
 use crate::{
@@ -20,10 +21,13 @@ pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
         Err(Error::NotFound(_)) if !backups.is_empty() => Value::Null,
         outcome => outcome?,
     };
+    let replay = measure_replay(&cluster, &backups);
     if session.wants_json {
         let backups: Value =
             backups.iter().map(|backup| json!({"name": backup.name(), "status": backup["status"]})).collect();
-        return session.print_object(&json!({"cluster": name, "backups": backups}));
+        return session.print_object(
+            &json!({"cluster": name, "backups": backups, "replayBytes": replay.map(|(_, bytes)| bytes)}),
+        );
     }
     if backups.is_empty() {
         let command = session.style().command(&format!("kubectl pgherd backup {name}"));
@@ -40,7 +44,22 @@ pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
             "The object store has {stored} restorable backup(s), including some without a Backup object."
         ))?;
     }
+    if let Some((backup, bytes)) = replay {
+        session.say(&format!("A restore to the latest moment replays {} of WAL after {backup}.", size(bytes)))?;
+    }
     Ok(DONE)
+}
+
+/// The newest backup of this database that can be restored, and the bytes of WAL from its start to the end of the archive.
+fn measure_replay<'a>(cluster: &Value, backups: &'a [Value]) -> Option<(&'a str, i64)> {
+    let is_usable = |backup: &&Value| {
+        backup.at("status.restorable") == true
+            && backup.at("status.systemId") == cluster.at("status.systemId")
+            && find_other_place(cluster, backup).is_none()
+    };
+    let newest = backups.iter().filter(is_usable).max_by_key(|backup| backup.time("status.completedAt"))?;
+    let [start, end] = [newest.text("status.startLsn"), cluster.text("status.backup.latestLsn")].map(str::parse::<Lsn>);
+    Some((newest.name(), end.ok()?.0.checked_sub(start.ok()?.0)?.try_into().ok()?))
 }
 
 /// The oldest comes first.
@@ -98,5 +117,18 @@ mod tests {
             [find("first", "web"), find("second", "web"), find("first", "")],
             [None, Some("s3://first/web"), Some("s3://first/web")]
         );
+    }
+
+    #[test]
+    fn the_replay_begins_at_the_newest_backup_that_can_be_restored() {
+        let backups = [(1, true), (2, true), (3, false)].map(|(day, restorable)| {
+            let status = json!({"restorable": restorable, "startLsn": format!("{day}/0"), "completedAt": format!("2027-01-0{day}T00:00:00Z")});
+            json!({"metadata": {"name": format!("b{day}")}, "status": status})
+        });
+        assert_eq!(
+            measure_replay(&json!({"status": {"backup": {"latestLsn": "4/0"}}}), &backups),
+            Some(("b2", 8 << 30))
+        );
+        assert_eq!(measure_replay(&Value::Null, &backups), None);
     }
 }
