@@ -167,7 +167,7 @@ impl Waiting {
 }
 
 /// The agent's stand-in, on the client's account; ends when dropped.
-async fn start_stand_in(place: &Place, server: &Server<'_>) -> Result<Child> {
+pub(crate) async fn start_stand_in(place: &Place, server: &Server<'_>) -> Result<Child> {
     let system_id = server.sql("SELECT system_identifier FROM pg_control_system()").await?;
     place.run(Side::Other, &["rm", "-f", "/run/pgherd/agent.sock"]).await?;
     let program = [

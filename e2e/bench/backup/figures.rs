@@ -11,6 +11,7 @@ use crate::{
     load::Disturbance,
     meter::Cost,
     peers::{COMPARED, Peer},
+    recovery::Recovery,
 };
 
 /// All of it.
@@ -28,6 +29,7 @@ pub(crate) struct Figures {
     pub(crate) archiving: Vec<Rate>,
     pub(crate) loaded: Vec<Disturbance>,
     pub(crate) levels: Vec<Levels>,
+    pub(crate) recoveries: Vec<Recovery>,
     pub(crate) failures: Vec<String>,
 }
 

@@ -4,6 +4,7 @@
 //! `run.sh` starts it inside namespaces of its own, and cleans up.
 #![forbid(unsafe_code)]
 
+mod agent;
 mod archiving;
 mod azurite;
 mod compare;
@@ -16,6 +17,7 @@ mod load;
 mod meter;
 mod peers;
 mod place;
+mod recovery;
 mod servers;
 mod sets;
 mod stand_in;
@@ -51,6 +53,8 @@ enum Command {
     Run(RunArgs),
     /// Stands in for pgherd's agent.
     StandIn(StandInArgs),
+    /// Recovers the newest backup with pgherd's real agent.
+    Agent(agent::AgentArgs),
     /// Copies the instance into a folder, as the agent of a new replica does.
     Copy { target: PathBuf },
 }
@@ -68,6 +72,8 @@ enum Part {
     Load,
     /// Levels of compression, on the first set of data.
     Levels,
+    /// A restore with the replay of its WAL, on data of its own.
+    Recovery,
 }
 
 #[derive(Args)]
@@ -97,11 +103,13 @@ struct RunArgs {
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Link::Unlimited, Link::Gigabit])]
     links: Vec<Link>,
     /// What to measure.
-    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Backup, Part::Restore, Part::Archiving, Part::Load])]
+    #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Part::Backup, Part::Restore, Part::Archiving, Part::Load, Part::Recovery])]
     parts: Vec<Part>,
     /// kB/s that a backup beside a load is held to.
     #[arg(long, default_value_t = 100_000)]
     rate: u64,
+    #[command(flatten)]
+    recovery: recovery::RecoveryArgs,
     /// Only peers whose names begin so.
     only: Vec<String>,
 }
@@ -119,6 +127,7 @@ async fn main() -> Result<()> {
     match Cli::parse().command {
         Command::Run(args) => run(&args).await,
         Command::StandIn(args) => stand_in::serve(args).await,
+        Command::Agent(args) => agent::run(args).await,
         Command::Copy { target } => copy::copy_instance(&target).await,
     }
 }
@@ -156,8 +165,11 @@ async fn run(args: &RunArgs) -> Result<()> {
         true => Some(azurite::start(&place).await?),
         false => None,
     };
-    for set in &args.data {
+    for set in args.data.iter().filter(|_| args.parts != [Part::Recovery]) {
         measure_set(&place, args, *set, &here, &mut figures).await?;
+    }
+    if args.parts.contains(&Part::Recovery) {
+        recovery::measure_all(&place, &args.recovery, &here, args.runs, &args.out, &mut figures).await?;
     }
     println!("{}", table::render(&figures));
     println!("\nthe same figures: target/bench/backup.json");

@@ -8,6 +8,7 @@ BENCH=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 OUT=$(cd "$HERE/../.." && pwd)/target/bench
 # As in place.rs.
 NETWORKS=/run
+BLKIO=/sys/fs/cgroup/blkio
 
 # add_host NAME SUBNET : a network namespace, joined to this one by a link that has the host's name on this side.
 add_host() {
@@ -39,6 +40,26 @@ network() {
   mount --bind "$NETWORKS/hosts" "$ROOT/etc/hosts"
 }
 
+# limit_disk BYTES REQUESTS : each for a second, where 0 is no limit.
+limit_disk() {
+  local number way
+  number=$(<"/sys/class/block/${DISK##*/}/dev")
+  for way in read write; do
+    echo "$number $1" >"$BLKIO/blkio.throttle.${way}_bps_device"
+    echo "$number $2" >"$BLKIO/blkio.throttle.${way}_iops_device"
+  done
+}
+
+# A loop device with the limits of a cloud's disk. With cgroup v1, the kernel's own writes belong to the root group. So the limit is
+# set there, and the tools must be in that group too.
+add_limited_disk() {
+  if ! grep -q ':blkio:/$' /proc/self/cgroup || [ ! -w "$BLKIO/blkio.throttle.write_bps_device" ] || [ ! -w /dev/loop-control ]; then return; fi
+  truncate --size 64G "$WORK/disk"
+  mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0,root_owner=999:999 "$WORK/disk"
+  DISK=$(losetup --find --show --direct-io=on "$WORK/disk")
+  limit_disk 125000000 3000
+}
+
 # Inside the namespaces, as their first process.
 inside() {
   mount --bind "$BIN" "$ROOT/opt/bin"
@@ -50,6 +71,10 @@ inside() {
   mount -t tmpfs tmpfs "$ROOT/run"
   chmod 1777 "$ROOT/tmp" "$ROOT/run"
   network
+  if [ -n "$DISK" ]; then
+    mount "$DISK" "$ROOT/work/limited"
+    set -- --limited-disk "/sys/class/block/${DISK##*/}/stat" "$@"
+  fi
   exec "$WORK/bin/bench-backup" run --root "$ROOT" --groups "$GROUPS_DIR" --out "$OUT" --pgherd "$PGHERD" "$@"
 }
 
@@ -133,7 +158,7 @@ END
 }
 
 prepare() {
-  mkdir -p "$WORK"/{azurite,bin,home,keys,lock,log,mc/certs/CAs,run,spool,store,tls}
+  mkdir -p "$WORK"/{azurite,bin,home,keys,limited,lock,log,mc/certs/CAs,run,spool,store,tls}
   install -m 0755 "$1" "$WORK/bin/bench-backup"
   # As e2e/images/pgherd/build.sh packs it.
   strip --strip-debug -o "$WORK/bin/pgherd" "$2"
@@ -155,6 +180,10 @@ clean_up() {
     done
     rmdir "$GROUPS_DIR"
   fi
+  if [ -n "$DISK" ]; then
+    limit_disk 0 0
+    losetup --detach "$DISK"
+  fi
   rm -rf "$WORK"
 }
 
@@ -169,13 +198,15 @@ main() {
   if [ ! -e "$GROUPS_DIR/cgroup.controllers" ]; then GROUPS_DIR=/sys/fs/cgroup/cpuacct; fi
   GROUPS_DIR=$GROUPS_DIR/pgherd-bench-${WORK##*.}
   INSIDE=
+  DISK=
   trap clean_up EXIT
   trap 'exit 130' INT TERM HUP
   mkdir "$GROUPS_DIR"
   prepare "$program" "$pgherd"
+  add_limited_disk
   mkdir -p "$OUT"
   PGHERD=$pgherd
-  export ROOT WORK GROUPS_DIR PGHERD
+  export ROOT WORK GROUPS_DIR PGHERD DISK
   unshare --mount --net --pid --fork --kill-child --mount-proc "${BASH_SOURCE[0]}" --inside "$@" &
   INSIDE=$!
   wait "$INSIDE" || rc=$?

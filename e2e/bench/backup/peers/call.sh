@@ -2,6 +2,7 @@
 # call.sh PEER FUNCTION : runs a function of a peer's file in this folder, inside the benchmark's root file system.
 #   version                                            one line
 #   prepare, backup, restore, archive_command, fetch   what each peer has; not all have all of them
+#   recover, opening_words                             runs a recovered server until SIGTERM; what it logs when it takes writes
 # In the environment: RESTORED (the folder to restore into), RATE (kB/s that the server may be read at, or empty),
 # SEGMENTS (the names to fetch), STORED (bytes that pgherd's backup of this data takes in the store), LEVEL (of compression; only for pgherd),
 # PGHOST (the instance's name for a tool on another host, which then connects with TLS).

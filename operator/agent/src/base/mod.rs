@@ -9,6 +9,6 @@ pub mod identity;
 pub mod inquiry;
 pub mod layout;
 pub(crate) mod os;
-pub(crate) mod runtime;
+pub mod runtime;
 pub mod status_board;
 pub mod tasks;

@@ -17,7 +17,7 @@ use tracing_subscriber::{
 const IDLE_THREAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// JSON on stdout, from `info` on where RUST_LOG says nothing else.
-pub(crate) fn start_log() {
+pub fn start_log() {
     let format = tracing_subscriber::fmt().json().map_event_format(WithMessage).with_writer(std::io::stdout);
     let filter =
         tracing_subscriber::EnvFilter::try_from_default_env().unwrap_or_else(|_| "info,kube=warn,hyper=warn".into());
