@@ -25,6 +25,7 @@ mod import;
 mod incremental;
 mod job_pods;
 mod jobs_rest;
+mod json_logs;
 mod local_backup;
 mod made_anew;
 pub(crate) mod manual;
