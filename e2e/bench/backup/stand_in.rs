@@ -13,7 +13,7 @@ use pgherd_agent::{
 };
 use pgherd_backup::{
     store::ObjectStore,
-    wal::{self, Downloads, UploadRoom, Uploader, Uploads},
+    wal::{Delivery, Downloads, FetchOutcome, UploadRoom, Uploader, Uploads},
 };
 use pgherd_core::backup::{
     record::{BackupLocation, ClusterLocation},
@@ -90,11 +90,9 @@ impl Archive {
 
     async fn fetch(&self, name: &str, dest: &Path) -> Result<Answer> {
         let Uploader { store, location, .. } = &self.uploader;
-        let Some(content) = self.downloads.read(store, location, name, POD.wal(Beside::Replay)).await? else {
-            return Ok(Answer::Absent);
-        };
-        wal::place(content, dest).await?;
-        Ok(Answer::Done)
+        let delivery = Delivery { name, dest, history: None };
+        let outcome = self.downloads.deliver(store, location, delivery, POD.wal(Beside::Replay)).await?;
+        Ok(if outcome == FetchOutcome::Fetched { Answer::Done } else { Answer::Absent })
     }
 }
 

@@ -1,6 +1,8 @@
 //! The system calls that only Linux has. No other file of this crate makes one. On a Mac, each has a substitute that lets the tests run.
 
-pub use self::calls::{FileSystem, advise_sequential, set_keepalive_idle, set_user_timeout, start_writeback};
+pub use self::calls::{
+    FileSystem, advise_sequential, create_unnamed, link_unnamed, set_keepalive_idle, set_user_timeout, start_writeback,
+};
 
 /// A count of blocks has 32 bits on a Mac, and 64 on Linux.
 pub fn widen(blocks: impl Into<u64>) -> u64 {
@@ -9,10 +11,18 @@ pub fn widen(blocks: impl Into<u64>) -> u64 {
 
 #[cfg(target_os = "linux")]
 mod calls {
-    use std::{fs::File, io, os::fd::AsFd, path::Path};
+    use std::{
+        fs::File,
+        io,
+        os::{
+            fd::{AsFd, AsRawFd},
+            unix::fs::OpenOptionsExt,
+        },
+        path::Path,
+    };
 
     use nix::{
-        fcntl::{PosixFadviseAdvice, posix_fadvise},
+        fcntl::{AT_FDCWD, AtFlags, OFlag, PosixFadviseAdvice, posix_fadvise},
         sys::socket::{setsockopt, sockopt},
     };
 
@@ -30,6 +40,17 @@ mod calls {
         pub fn sync(&self) -> io::Result<()> {
             Ok(nix::unistd::syncfs(&self.0)?)
         }
+    }
+
+    /// A file on the folder's file system, which is deleted when it is closed without a name.
+    pub fn create_unnamed(folder: &Path) -> io::Result<File> {
+        File::options().read(true).write(true).mode(0o600).custom_flags(OFlag::O_TMPFILE.bits()).open(folder)
+    }
+
+    /// Gives such a file its name. Only the way through `/proc` needs no capability.
+    pub fn link_unnamed(file: &File, path: &Path) -> io::Result<()> {
+        let opened = format!("/proc/self/fd/{}", file.as_raw_fd());
+        Ok(nix::unistd::linkat(AT_FDCWD, Path::new(&opened), AT_FDCWD, path, AtFlags::AT_SYMLINK_FOLLOW)?)
     }
 
     /// Tells the kernel to read ahead. It is only a hint, so a failure does not matter.
@@ -90,6 +111,16 @@ mod calls {
             }
         }
         File::open(folder)?.sync_all()
+    }
+
+    /// A file that is deleted already.
+    pub fn create_unnamed(folder: &Path) -> io::Result<File> {
+        tempfile::tempfile_in(folder)
+    }
+
+    /// macOS can't name such a file, so the caller copies it.
+    pub fn link_unnamed(_: &File, _: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     /// macOS reads ahead by default.

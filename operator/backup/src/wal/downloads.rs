@@ -1,20 +1,39 @@
 //! Reads the segments of a replay before it asks for them one by one. They wait in memory as the store has them, compressed.
+//! Only the very next ones are unpacked, and [prepared](super::prepared) on the disk.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::{
+    path::Path,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
 
 use pgherd_core::{
     backup::{record::ClusterLocation, windows::WalWindow},
-    postgres::lsn::Lsn,
+    postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
 
 use super::{
     WalError, WalName,
     ahead::Ahead,
-    fetch::{Downloaded, download},
+    fetch::{Downloaded, FetchOutcome, download, place},
     pace::Pace,
     segment_name,
+    timeline_switch::{count_followed, cut_at_switch},
 };
 use crate::store::ObjectStore;
+
+/// So many segments are prepared. With two, the disk writes one while the other is unpacked.
+const PREPARED: usize = 2;
+
+/// What `restore_command` asks for.
+#[derive(Clone, Copy, Debug)]
+pub struct Delivery<'a> {
+    /// The file's name in the archive.
+    pub name: &'a str,
+    /// Where it appears, whole or not at all.
+    pub dest: &'a Path,
+    /// The history that is followed now, which may have changed since the segment was fetched ahead.
+    pub history: Option<&'a TimelineHistory>,
+}
 
 /// The downloads that were begun ahead.
 #[derive(Debug, Default)]
@@ -50,6 +69,50 @@ impl Downloads {
         name: &str,
         window: WalWindow,
     ) -> Result<Option<Vec<u8>>, WalError> {
+        let Some(file) = self.take(store, location, name, window, None).await? else { return Ok(None) };
+        file.unpack(location, name).await.map(Some)
+    }
+
+    /// As [`fetch_along`](super::fetch_along), for a PostgreSQL that will ask for the next segments too.
+    ///
+    /// # Errors
+    /// [`WalError`] for anything but a sure answer.
+    pub async fn deliver(
+        &self,
+        store: &ObjectStore,
+        location: &ClusterLocation,
+        Delivery { name, dest, history }: Delivery<'_>,
+        window: WalWindow,
+    ) -> Result<FetchOutcome, WalError> {
+        let Some(file) = self.take(store, location, name, window, dest.parent()).await? else {
+            return Ok(FetchOutcome::Absent);
+        };
+        if let Downloaded::Prepared(prepared) = &file
+            && history.is_none_or(|history| count_followed(prepared.bytes, name, history) == Some(prepared.bytes))
+        {
+            match prepared.link(dest) {
+                Ok(()) => return Ok(FetchOutcome::Fetched),
+                Err(error) => tracing::debug!(%error, "a prepared segment is copied instead of linked"),
+            }
+        }
+        let content = file.unpack(location, name).await?;
+        let followed = match history {
+            Some(history) => cut_at_switch(content, name, history),
+            None => Some(content),
+        };
+        let Some(followed) = followed else { return Ok(FetchOutcome::Absent) };
+        place(followed, dest).await.map(|()| FetchOutcome::Fetched)
+    }
+
+    /// The unpacked file. The segments after it are prepared for `folder`.
+    async fn take(
+        &self,
+        store: &ObjectStore,
+        location: &ClusterLocation,
+        name: &str,
+        window: WalWindow,
+        folder: Option<&Path>,
+    ) -> Result<Option<Downloaded>, WalError> {
         let begun = self.lock().begun.turn_to(location.clone()).take(name);
         let early = match begun {
             Some(task) => match task.await {
@@ -68,12 +131,13 @@ impl Downloads {
             early => early,
         };
         let Some(downloaded) = downloaded else { return Ok(None) };
-        let content = downloaded.unpack(location, name).await?;
-        let next = self.name_next(name, content.len() as u64, window);
+        let file = downloaded.prepare(location, name, None).await?;
+        let next = self.name_next(name, file.count_bytes() as u64, window);
         if !next.is_empty() {
             self.begin(store, location, &next, was_ahead);
+            next.into_iter().take(PREPARED).for_each(|name| self.begin_preparing(location, name, folder));
         }
-        Ok(Some(content))
+        Ok(Some(file))
     }
 
     /// Ends all downloads, and frees their memory.
@@ -104,12 +168,16 @@ impl Downloads {
             let (store, location, pace) = (store.clone(), location.clone(), self.pace.clone());
             async move { pace.watch(Box::pin(download(&store, &location, &name))).await }
         });
-        // The very next one is also unpacked, while PostgreSQL replays this one.
-        let Some((name, task)) = names.first().and_then(|name| Some((name.clone(), begun.take(name)?))) else { return };
-        let location = location.clone();
+    }
+
+    fn begin_preparing(&self, location: &ClusterLocation, name: String, folder: Option<&Path>) {
+        let mut state = self.lock();
+        let begun = state.begun.turn_to(location.clone());
+        let Some(task) = begun.take(&name) else { return };
+        let (location, folder) = (location.clone(), folder.map(Path::to_owned));
         begun.begin(name.clone(), async move {
             let Some(downloaded) = task.await?? else { return Ok(None) };
-            Ok(Some(Downloaded::File(downloaded.unpack(&location, &name).await?)))
+            downloaded.prepare(&location, &name, folder).await.map(Some)
         });
     }
 
@@ -171,5 +239,34 @@ mod tests {
         archive(&fake, 2..3).await;
         assert!(downloads.read(&store, &location, &name(2), WINDOW).await.unwrap().is_some());
         assert_eq!(downloads.lock().begun.count(), 1, "the end of the archive is near");
+    }
+
+    #[tokio::test]
+    async fn a_prepared_segment_is_invisible_until_it_is_asked_for_and_is_then_cut_to_the_history() {
+        let fake = FakeStore::start();
+        archive(&fake, 1..6).await;
+        let (store, downloads, location) = (fake.connect().await, Downloads::default(), fake.location());
+        let folder = tempfile::tempdir().unwrap();
+        let dest = folder.path().join("RECOVERYXLOG");
+        let history = TimelineHistory::parse(TimelineId(2), "1\t0/300010\tleft\n").unwrap();
+        for (number, history, kept) in
+            [(1, None, BYTES), (2, None, BYTES), (3, Some(&history), 16), (4, Some(&history), 0)]
+        {
+            downloads
+                .deliver(&store, &location, Delivery { name: &name(number), dest: &dest, history }, WINDOW)
+                .await
+                .unwrap();
+            if kept > 0 {
+                let mut expected = segment(1, number * BYTES, 7);
+                expected[usize::try_from(kept).unwrap()..].fill(0);
+                assert!(std::fs::read(&dest).unwrap() == expected, "segment {number} came back as something else");
+                std::fs::remove_file(&dest).unwrap();
+            }
+            let task = downloads.lock().begun.take(&name(number + 1)).unwrap();
+            let next = task.await.unwrap();
+            assert!(matches!(next, Ok(Some(Downloaded::Prepared(_)))));
+            assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
+            downloads.lock().begun.begin(name(number + 1), async { next });
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::{
     fs::File,
     io::{self, Write},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use super::{
     WalError, WalName, cut_at_switch,
     history::read_history,
     object::{Names, open_object},
+    prepared::Prepared,
     segment,
 };
 use crate::store::ObjectStore;
@@ -74,13 +75,15 @@ pub async fn read(store: &ObjectStore, location: &ClusterLocation, name: &str) -
     downloaded.unpack(location, name).await.map(Some)
 }
 
-/// A file of the archive in memory.
+/// A file of the archive on its way to PostgreSQL.
 #[derive(Debug)]
 pub(super) enum Downloaded {
     /// As the store has it. It is not checked yet.
     Object { key: String, body: Bytes },
     /// As PostgreSQL wrote it.
     File(Vec<u8>),
+    /// The same, on the disk.
+    Prepared(Prepared),
 }
 
 pub(super) async fn download(
@@ -101,11 +104,45 @@ pub(super) async fn download(
 }
 
 impl Downloaded {
+    /// Unpacks an object. The result moves to the file system of `folder` if it can, and stays in memory otherwise.
+    pub(super) async fn prepare(
+        self,
+        location: &ClusterLocation,
+        name: &str,
+        folder: Option<PathBuf>,
+    ) -> Result<Self, WalError> {
+        if !matches!(self, Self::Object { .. }) {
+            return Ok(self);
+        }
+        let content = self.unpack(location, name).await?;
+        let Some(folder) = folder else { return Ok(Self::File(content)) };
+        let write = move || match Prepared::write(&folder, &content) {
+            Ok(prepared) => Self::Prepared(prepared),
+            Err(error) => {
+                tracing::debug!(%error, "a segment waits in memory instead of on the disk");
+                Self::File(content)
+            }
+        };
+        Ok(tokio::task::spawn_blocking(write).await?)
+    }
+
+    pub(super) fn count_bytes(&self) -> usize {
+        match self {
+            Self::Object { body, .. } => body.len(),
+            Self::File(content) => content.len(),
+            Self::Prepared(prepared) => prepared.bytes,
+        }
+    }
+
     /// The file, checked against its name and the system id.
     pub(super) async fn unpack(self, location: &ClusterLocation, name: &str) -> Result<Vec<u8>, WalError> {
         let (key, body) = match self {
             Self::Object { key, body } => (key, body),
             Self::File(content) => return Ok(content),
+            Self::Prepared(prepared) => {
+                let content = tokio::task::spawn_blocking(|| prepared.read()).await?;
+                return content.map_err(|source| WalError::File { what: "reading", path: name.into(), source });
+            }
         };
         let (keys, names) = (Keys::of(&location.store)?, Names::of(location, name));
         let content = open_object(&keys, &names, &key, name, body).await?;

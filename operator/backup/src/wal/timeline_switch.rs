@@ -13,17 +13,20 @@ use super::name::WalName;
 /// What is no segment, and what is of no ancestor, is given back as it is.
 #[must_use]
 pub fn cut_at_switch(mut content: Vec<u8>, name: &str, history: &TimelineHistory) -> Option<Vec<u8>> {
-    let Ok(WalName::Segment { timeline, log, segment, partial: false }) = WalName::parse(name) else {
-        return Some(content);
-    };
-    let Some(left) = history.ancestors.iter().find(|entry| entry.timeline == timeline) else { return Some(content) };
-    let begin = (u64::from(log) << 32).saturating_add(u64::from(segment).saturating_mul(content.len() as u64));
-    if left.switch_lsn <= Lsn(begin) {
-        return None;
-    }
-    let kept = usize::try_from(left.switch_lsn.0.saturating_sub(begin)).unwrap_or(usize::MAX);
+    let kept = count_followed(content.len(), name, history)?;
     content.iter_mut().skip(kept).for_each(|byte| *byte = 0);
     Some(content)
+}
+
+/// How many of a file's `bytes` [`cut_at_switch`] keeps.
+pub(super) fn count_followed(bytes: usize, name: &str, history: &TimelineHistory) -> Option<usize> {
+    let Ok(WalName::Segment { timeline, log, segment, partial: false }) = WalName::parse(name) else {
+        return Some(bytes);
+    };
+    let Some(left) = history.ancestors.iter().find(|entry| entry.timeline == timeline) else { return Some(bytes) };
+    let begin = (u64::from(log) << 32).saturating_add(u64::from(segment).saturating_mul(bytes as u64));
+    let kept = usize::try_from(left.switch_lsn.0.saturating_sub(begin)).unwrap_or(usize::MAX);
+    (left.switch_lsn > Lsn(begin)).then_some(kept.min(bytes))
 }
 
 #[cfg(test)]

@@ -130,6 +130,8 @@ async fn archive(agent: &Agent, shared: &Shared, path: &str, name: &str) -> Answ
         shared.uploads.forget();
         return Answer::Failed(why);
     }
+    // The replay is over, and the socket of a busy primary is never idle.
+    shared.downloads.forget();
     let outcome = archiver::archive(agent, shared, path, name).await;
     archiver::note(agent, name, outcome.as_ref());
     outcome.map_or_else(Answer::from, |()| Answer::Done)

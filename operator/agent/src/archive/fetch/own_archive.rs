@@ -2,11 +2,11 @@
 
 use std::{path::Path, time::Duration};
 
-use pgherd_backup::{store::ObjectStore, wal};
-use pgherd_core::{
-    backup::windows::Beside,
-    postgres::timeline::{TimelineHistory, TimelineId},
+use pgherd_backup::{
+    store::ObjectStore,
+    wal::{Delivery, FetchOutcome},
 };
+use pgherd_core::{backup::windows::Beside, postgres::timeline::TimelineId};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -145,31 +145,21 @@ pub(super) async fn fetch(
         Reader::Standby => (store.with_short_timeouts(), observe_window(agent, Beside::Server)),
         Reader::Recovery => (ObjectStore::clone(&store), observe_window(agent, Beside::Replay)),
     };
-    let placed = async {
-        let content = match shared.downloads.read(&store, location, name, window).await {
-            Err(error) if error.is_damage() && planned.as_ref().is_some_and(|it| it.can_do_without(name)) => None,
-            content => content?,
-        };
-        match content.and_then(|content| keep_followed(content, name, history.as_ref())) {
-            Some(content) => wal::place(content, dest).await.map(|()| Answer::Done),
-            None => Ok(Answer::Absent),
+    let delivery = Delivery { name, dest, history: history.as_ref() };
+    let outcome = match Box::pin(shared.downloads.deliver(&store, location, delivery, window)).await {
+        Ok(FetchOutcome::Fetched) => Ok(Answer::Done),
+        Ok(FetchOutcome::Absent) => Ok(Answer::Absent),
+        Err(error) if error.is_damage() && planned.as_ref().is_some_and(|it| it.can_do_without(name)) => {
+            Ok(Answer::Absent)
         }
+        Err(error) => Err(Refusal::of(&error)),
     };
-    let outcome = Box::pin(placed).await.map_err(|error| Refusal::of(&error));
     if outcome.is_err() {
         // The next attempt reads the credentials anew.
         *shared.cached.lock().await = None;
         shared.downloads.forget();
     }
     outcome
-}
-
-/// Only when it is asked for: by then another history may be followed than when it was fetched ahead.
-fn keep_followed(content: Vec<u8>, name: &str, history: Option<&TimelineHistory>) -> Option<Vec<u8>> {
-    match history {
-        Some(history) => wal::cut_at_switch(content, name, history),
-        None => Some(content),
-    }
 }
 
 /// A history above the register's timeline is from a promotion that the register does not know (of another cluster in the
