@@ -86,6 +86,7 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
     }
     data_dir::complete(agent, &local, &control.system_id).await?;
     agent.board.update(|status| (status.source, status.first_timeline) = (Some(report), Some(control.timeline)));
+    agent.wake.notify_one();
     Ok(())
 }
 
