@@ -39,4 +39,11 @@ expect_result "change bucket" operate
 expect_result "encryption at rest" volumes
 expect_result "PITR" restore
 expect_result "CloudNativePG" cloudnative-pg
+expect_result "backup" backup
+expect_result "upgrade" upgrade
+expect_result "pgbouncer" pooler
+expect_result "storageClassName" api
+expect_result "maxReplicaLag" api
+expect_result "IRSA" object-stores
+expect_result "air-gapped" install
 [ "$failures" = 0 ] || die "$failures searches miss their page. Use each term in the heading or the text that answers it"

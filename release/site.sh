@@ -43,6 +43,9 @@ add_page() {
   local folder text links link path shown
   folder=$(dirname "$1")
   text=$(cat "$1")
+  # The search takes a whole path for one word, unless the field's own name is an element of its own.
+  # shellcheck disable=SC2016
+  if [ "$1" = docs/api.md ]; then text=$(sed -E 's/^- `([^`]*\.)?([^`.]+)` \(/- \1`\2` (/' "$1"); fi
   links=$(list_links "$1")
   for link in $links; do
     path=$(realpath -ms --relative-to=. "$folder/$link")
