@@ -19,12 +19,6 @@ stop() {
   rm -rf "$OUT"
 }
 
-# copy_secret FROM TO DATA : a Secret of MinIO's under another name, with the keys that DATA makes of it.
-copy_secret() {
-  kubectl --namespace minio get secret "$1" -o json |
-    jq --arg name "$2" "{apiVersion, kind, metadata: {name: \$name}, data: (.data | $3)}" | k apply -f - >/dev/null
-}
-
 # What the PodMonitors have a Prometheus Operator write: who is scraped, and the labels cluster, namespace and pod.
 write_targets() {
   k get pods -l pgherd.dev/cluster=shop -o json | jq '[.items[] | select(.status.podIP) | {targets: [.status.podIP + ":9187"],
@@ -76,8 +70,7 @@ main() {
   trap stop EXIT
   kubectl delete namespace "$NAMESPACE" --ignore-not-found >/dev/null
   kubectl create namespace "$NAMESPACE" >/dev/null
-  copy_secret minio-root minio '{accessKeyId: .user, secretAccessKey: .password}'
-  copy_secret minio-tls minio-ca '{"ca.crt"}'
+  provide_store_secrets "$NAMESPACE"
   k apply -f - >/dev/null <<'C'
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster

@@ -33,7 +33,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
-      # The part `upgrade` builds the last release.
+      # The parts `upgrade`, `released` and `arm64` build the last release.
       - uses: actions/checkout@v6
         with: {persist-credentials: false, fetch-depth: 0}
       - name: Free disk space for the build

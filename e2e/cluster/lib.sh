@@ -115,10 +115,19 @@ need_packages() {
 }
 
 # The operator, by its chart, with the images that are on the nodes.
-install_pgherd() {
-  helm upgrade --install pgherd "$HERE/../../charts/pgherd" --namespace pgherd-system --create-namespace --take-ownership \
-    --force-conflicts --values "$HERE/values.yaml" >/dev/null
+install_pgherd() { install_chart "$HERE/../../charts/pgherd" --values "$HERE/values.yaml"; }
+
+# install_chart FOLDER HELM-ARGUMENT... : the same with another chart.
+install_chart() {
+  helm upgrade --install pgherd "$@" --namespace pgherd-system --create-namespace --take-ownership --force-conflicts >/dev/null
   kubectl --namespace pgherd-system rollout status deployment/pgherd --timeout=180s >/dev/null
+}
+
+# provide_store_secrets NAMESPACE : creates the Secrets minio and minio-ca, with the keys and the CA of the local object store.
+provide_store_secrets() {
+  kubectl --namespace minio get secret minio-root minio-tls -o json | jq '.items
+    | (.[0] | {apiVersion, kind, metadata: {name: "minio"}, data: {accessKeyId: .data.user, secretAccessKey: .data.password}}),
+      (.[1] | {apiVersion, kind, metadata: {name: "minio-ca"}, data: (.data | {"ca.crt"})})' | kubectl --namespace "$1" apply -f - >/dev/null
 }
 
 # unpack_package NAME FOLDER : the files of a package that would start a server, or displace docker's, if it were installed.
