@@ -1001,7 +1001,7 @@ spec:
                     nullable: true
                     properties:
                       from:
-                        description: The backup to restore.
+                        description: The backup to restore, or the server to follow.
                         properties:
                           archive:
                             description: |-
@@ -1041,6 +1041,20 @@ spec:
                             minLength: 1
                             nullable: true
                             type: string
+                          connectionSecretRef:
+                            description: |-
+                              A Secret that names a running server, which the cluster copies and follows by streaming. Its key `uri` has a login with the right
+                              `REPLICATION`, and its key `ca.crt` has the server's CA. It needs `target.standby`.
+                            nullable: true
+                            properties:
+                              name:
+                                description: The object's name.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - name
+                            type: object
                           encryption:
                             description: The private keys, if the backup is encrypted.
                             nullable: true
@@ -1224,7 +1238,9 @@ spec:
                         type: object
                         x-kubernetes-validations:
                         - message: give exactly one of backupRef and objectStore
-                          rule: has(self.backupRef) != has(self.objectStore)
+                          rule: has(self.connectionSecretRef) || has(self.backupRef) != has(self.objectStore)
+                        - message: 'connectionSecretRef names a running server: remove all other fields of from'
+                          rule: '!has(self.connectionSecretRef) || !(has(self.backupRef) || has(self.objectStore) || has(self.systemId) || has(self.backupId))'
                         - message: objectStore needs cluster, the name that the cluster had when it was backed up, or archive, the key of a tar archive of pg_basebackup
                           rule: has(self.objectStore) == (has(self.cluster) || has(self.archive))
                         - message: 'archive cannot be combined with cluster, systemId, backupId or encryption: those are for backups made by pgherd'
@@ -1271,6 +1287,13 @@ spec:
                                 description: Ends the standby, once it has what is named here. The cluster then takes writes. This does not stop the source.
                                 nullable: true
                                 properties:
+                                  controlData:
+                                    description: |-
+                                      For a planned move from `from.connectionSecretRef`: the output of `LC_ALL=C pg_controldata` for the stopped source. The standby
+                                      is promoted only after it has proved that nothing is missing.
+                                    maxLength: 10000
+                                    nullable: true
+                                    type: string
                                   handover:
                                     description: |-
                                       For a planned move: the token in `status.handover` of the retired source. The standby is promoted only after it has proved
@@ -1293,8 +1316,8 @@ spec:
                                       rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')
                                 type: object
                                 x-kubernetes-validations:
-                                - message: give exactly one of reached, after a disaster, and handover, for a planned move
-                                  rule: has(self.reached) != has(self.handover)
+                                - message: give exactly one of reached, after a disaster, and handover or controlData, for a planned move
+                                  rule: '[has(self.reached), has(self.handover), has(self.controlData)].filter(x, x).size() == 1'
                             type: object
                           time:
                             description: |-
@@ -1325,9 +1348,11 @@ spec:
                     - message: 'timeline cannot be combined with from.archive: an archive of pg_basebackup holds one history'
                       rule: '!(has(self.timeline) && has(self.from.archive))'
                     - message: 'a standby follows an archive: give from.objectStore and from.cluster, and none of from.backupRef, from.archive and from.backupId'
-                      rule: '!(has(self.target) && has(self.target.standby)) || (has(self.from.cluster) && !has(self.from.backupId))'
+                      rule: '!(has(self.target) && has(self.target.standby)) || has(self.from.connectionSecretRef) || (has(self.from.cluster) && !has(self.from.backupId))'
                     - message: 'a standby always follows the source''s newest timeline, and does not expire: remove timeline and keepFor'
                       rule: '!(has(self.target) && has(self.target.standby)) || !(has(self.timeline) || has(self.keepFor))'
+                    - message: 'from.connectionSecretRef needs target.standby: the cluster follows that server until you promote it'
+                      rule: '!has(self.from.connectionSecretRef) || (has(self.target) && has(self.target.standby))'
                 type: object
                 x-kubernetes-validations:
                 - message: 'give only one of initdb and recovery: restored data keeps the encoding, locale and size of WAL files that it has'
@@ -1894,6 +1919,26 @@ spec:
                 description: Node labels that instances and Jobs need.
                 nullable: true
                 type: object
+              outsideReplica:
+                description: |-
+                  Admits a physical replica from outside the cluster, such as the server that the data came from. No commit waits for it, and it is
+                  never promoted. Default: only the cluster's own instances replicate physically.
+                nullable: true
+                properties:
+                  address:
+                    description: 'The addresses from which it may connect, as a CIDR such as 10.0.0.0/8. Default: all.'
+                    maxLength: 60
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  role:
+                    description: A role with the right `REPLICATION`, which can read all data. It must exist already, or be declared in `roles`.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                required:
+                - role
+                type: object
               pooler:
                 description: 'PgBouncer between clients and the primary, behind the Service `<cluster>-pooler`. Default: none.'
                 nullable: true
@@ -2015,7 +2060,7 @@ spec:
                       Images with the files of extensions that PostgreSQL's image lacks, such as pgvector. A change restarts the instances one by one.
                       Create the extensions with `roles[].databases[].extensions`.
                     items:
-                      description: An image with an extension's modules in `/lib`, and its control files and scripts in `/share/extension`.
+                      description: An image with an extension's modules, control files and scripts.
                       properties:
                         image:
                           description: The image. It must be built for the cluster's major version of PostgreSQL, and for the operating system of its image.
@@ -2025,6 +2070,12 @@ spec:
                           x-kubernetes-validations:
                           - message: image must be an image reference without spaces
                             rule: self.matches('^[A-Za-z0-9][A-Za-z0-9._/:@-]*$')
+                        libFolder:
+                          description: 'The image''s folder with the modules, such as `usr/lib/postgresql/18/lib`. Default: `lib`.'
+                          maxLength: 100
+                          minLength: 1
+                          nullable: true
+                          type: string
                         name:
                           description: The files are copied to `/extensions/<name>`.
                           maxLength: 40
@@ -2033,6 +2084,12 @@ spec:
                           x-kubernetes-validations:
                           - message: name must have small letters, digits and '-'
                             rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                        shareFolder:
+                          description: 'The image''s folder that contains the folder `extension`, such as `usr/share/postgresql/18`. Default: `share`.'
+                          maxLength: 100
+                          minLength: 1
+                          nullable: true
+                          type: string
                         systemLibraries:
                           description: 'Folders of the image with shared libraries that the extension needs, such as `system`. Default: none.'
                           items:
@@ -2052,10 +2109,17 @@ spec:
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
+                  logFormat:
+                    description: 'The format of PostgreSQL''s log. With `JSON`, each record is one line. Default: `Text`.'
+                    enum:
+                    - Text
+                    - JSON
+                    nullable: true
+                    type: string
                   memoryGuard:
                     description: |-
-                      What happens when queries would exceed `resources.limits.memory`. `Enabled`: the largest ones get an error, and the other
-                      sessions go on. `Disabled`: the kernel kills PostgreSQL, which ends all sessions. Default: `Enabled`.
+                      What happens when queries would exceed `resources.limits.memory`. `Enabled`: pgherd ends the largest sessions, and the
+                      others go on. `Disabled`: the kernel kills PostgreSQL, which ends all sessions. Default: `Enabled`.
                     enum:
                     - Enabled
                     - Disabled
@@ -2522,6 +2586,13 @@ spec:
                             description: Ends the standby, once it has what is named here. The cluster then takes writes. This does not stop the source.
                             nullable: true
                             properties:
+                              controlData:
+                                description: |-
+                                  For a planned move from `from.connectionSecretRef`: the output of `LC_ALL=C pg_controldata` for the stopped source. The standby
+                                  is promoted only after it has proved that nothing is missing.
+                                maxLength: 10000
+                                nullable: true
+                                type: string
                               handover:
                                 description: |-
                                   For a planned move: the token in `status.handover` of the retired source. The standby is promoted only after it has proved
@@ -2544,8 +2615,8 @@ spec:
                                   rule: self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)? ?(Z|UTC|GMT|[+-][0-9]{2}(:?[0-9]{2})?)$')
                             type: object
                             x-kubernetes-validations:
-                            - message: give exactly one of reached, after a disaster, and handover, for a planned move
-                              rule: has(self.reached) != has(self.handover)
+                            - message: give exactly one of reached, after a disaster, and handover or controlData, for a planned move
+                              rule: '[has(self.reached), has(self.handover), has(self.controlData)].filter(x, x).size() == 1'
                         type: object
                       time:
                         description: |-
@@ -4363,7 +4434,7 @@ spec:
                           description: The decision in one sentence, with its numbers.
                           type: string
                         source:
-                          description: '`backup`, `instance`, `rewind`, `upgrade`, `initdb`, `recovery` or `import`.'
+                          description: '`backup`, `instance`, `rewind`, `upgrade`, `initdb`, `recovery`, `import` or `standby`.'
                           type: string
                         tookMs:
                           description: How long it took, in milliseconds.
@@ -4726,6 +4797,12 @@ spec:
                 description: Label selector of the instances, for the scale subresource.
                 nullable: true
                 type: string
+              shutdownCheckpoint:
+                description: |-
+                  With `outsideReplica` and no instances: the WAL position of the checkpoint with which the last primary has stopped cleanly. A
+                  replica that has replayed this record has every commit.
+                nullable: true
+                type: string
               standby:
                 description: How far a standby has followed its source, or where it was promoted.
                 nullable: true
@@ -4734,6 +4811,18 @@ spec:
                     description: The Backup that was made right after the promotion.
                     nullable: true
                     type: string
+                  differences:
+                    description: 'With `from.connectionSecretRef`: what will be different from the source after the promotion.'
+                    items:
+                      type: string
+                    type: array
+                  lagBytes:
+                    description: |-
+                      With `from.connectionSecretRef`: the bytes of WAL that the source has written and that instance has not replayed. It is absent
+                      while the source is unreachable.
+                    format: int64
+                    nullable: true
+                    type: integer
                   phase:
                     description: '`Following`, `Promoting` or `Promoted`.'
                     type: string
