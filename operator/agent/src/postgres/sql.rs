@@ -15,7 +15,7 @@ use tokio_postgres::{
 };
 
 use super::{own_backends::OwnBackend, stray};
-use crate::base::layout::Layout;
+use crate::{base::layout::Layout, volume::folders::surely_exists};
 
 /// Classes of SQLSTATE that pass: insufficient resources, and operator intervention, to which "the database system is starting up"
 /// (57P03) and everything else belongs that a server says before it lets anybody in, or while it ends.
@@ -143,7 +143,8 @@ impl Session {
         more: &[(&str, &str)],
         time_limit: Duration,
     ) -> Result<Self, SqlError> {
-        if has_just_begun_starting(&layout.pgdata) {
+        // A recovery to a target runs without `hot_standby`, so it would refuse and log every attempt.
+        if has_just_begun_starting(&layout.pgdata) || surely_exists(&layout.pgdata.join("recovery.signal")) {
             return Err(SqlError::Starting);
         }
         Self::connect_with(&layout.socket_dir, layout.postgres_port, database, more, time_limit).await
