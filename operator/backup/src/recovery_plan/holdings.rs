@@ -1,6 +1,7 @@
 //! An inventory together with the listing of the WAL that it was made from. Who works on a store for a while keeps both up to date,
 //! and so lists the WAL only once. It only reads.
 
+use futures::future::try_join;
 use pgherd_core::{
     backup::record::ClusterLocation,
     postgres::{segment::Segment, timeline::TimelineId},
@@ -64,10 +65,8 @@ impl Holdings {
         // Retention may have deleted what comes before the last listed segment.
         let segments = [next, first_of_history, Some(of_backup)].into_iter().flatten().filter(|it| Some(*it) >= next);
         let names: Vec<String> = segments.map(|segment| segment.to_string()).collect();
-        match self.wal.find_unlisted(store, &names).await? {
-            None => self.wal.find_later_history(store, timeline).await,
-            found => Ok(found),
-        }
+        let searches = try_join(self.wal.find_unlisted(store, &names), self.wal.find_later_history(store, timeline));
+        Box::pin(searches).await.map(|(segment, history)| segment.or(history))
     }
 
     /// Lists and reads the backups again, but not the WAL.

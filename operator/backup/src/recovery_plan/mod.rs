@@ -26,6 +26,7 @@ mod tests;
 
 use std::collections::BTreeSet;
 
+use futures::future::join3;
 use jiff::Timestamp;
 use pgherd_core::{
     agent_api::RecoveryTarget,
@@ -170,9 +171,11 @@ pub async fn prove_recovery(
     question: &RecoveryQuestion,
 ) -> Result<ProvenRecovery, ProofError> {
     let target = Target::parse(question)?;
-    let mut inventory = Inventory::observe(store, location).await?;
+    let reads = join3(Inventory::observe(store, location), list_notes(store, location), list_breaks(store, location));
+    let (inventory, notes, breaks) = Box::pin(reads).await;
+    let mut inventory = inventory?;
     // A damaged note must not stop a restore.
-    match list_notes(store, location).await {
+    match notes {
         Ok(notes) => inventory.set_foreign_aside(&notes),
         Err(error) => tracing::warn!(%error, "failed to read the notes about lost commits"),
     }
@@ -192,7 +195,7 @@ pub async fn prove_recovery(
     let reach = inventory.route_along(history.clone()).reach(&backup, written);
     let archive = Archive { store, location, backup: &backup, reach: &reach, log: &question.search };
     let stop = archive.find_stop(&target).await?;
-    let mut breaks = list_breaks(store, location).await.unwrap_or_else(|error| {
+    let mut breaks = breaks.unwrap_or_else(|error| {
         tracing::warn!(%error, "failed to read the notes about breaks in the WAL");
         Vec::new()
     });

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures::future::try_join_all;
 use jiff::Timestamp;
 use pgherd_core::{
     backup::record::{AGE_SUFFIX, ClusterLocation},
@@ -119,12 +120,14 @@ impl WalListing {
         last: TimelineId,
     ) -> Result<Option<String>, StoreError> {
         let later = |steps: u32| TimelineId(last.0.saturating_add(steps));
-        for steps in 1..=ASKED_TIMELINES {
+        let reads = (1..=ASKED_TIMELINES).map(|steps| async move {
             let key = self.location.wal_key(&format!("{}.history", later(steps)));
             // Unlike a HEAD request, a read needs no listing to prove that the object is absent.
-            if !self.has(&key) && store.get(&key).await?.is_some_and(|content| !content.is_empty()) {
-                return Ok(Some(key));
-            }
+            let is_unlisted = !self.has(&key) && store.get(&key).await?.is_some_and(|content| !content.is_empty());
+            Ok::<_, StoreError>(is_unlisted.then_some(key))
+        });
+        if let Some(key) = try_join_all(reads).await?.into_iter().flatten().next() {
+            return Ok(Some(key));
         }
         let after = format!("{}{}", self.folder, later(1));
         let listing = Listing { prefix: &self.folder, after: Some(&after), ..Listing::default() };
