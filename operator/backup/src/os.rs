@@ -9,6 +9,12 @@ pub fn widen(blocks: impl Into<u64>) -> u64 {
     blocks.into()
 }
 
+/// The bytes that a program without privileges can still write to the folder's file system.
+pub(crate) fn observe_free_bytes(folder: &std::path::Path) -> std::io::Result<u64> {
+    let volume = nix::sys::statvfs::statvfs(folder)?;
+    Ok(widen(volume.blocks_available()).saturating_mul(volume.fragment_size()))
+}
+
 #[cfg(target_os = "linux")]
 mod calls {
     use std::{

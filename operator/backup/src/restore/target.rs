@@ -43,12 +43,11 @@ pub(super) fn read_subject(root: &Path) -> Option<Subject> {
 
 /// Fails when the file system of `folder` has less room than `needed` bytes.
 pub(super) fn validate_space(folder: &Path, needed: u64) -> Result<(), RestoreError> {
-    let stat = nix::sys::statvfs::statvfs(folder).map_err(|source| RestoreError::File {
+    let free = os::observe_free_bytes(folder).map_err(|source| RestoreError::File {
         what: "asking for the free space of",
         path: folder.to_owned(),
-        source: source.into(),
+        source,
     })?;
-    let free = os::widen(stat.blocks_available()).saturating_mul(stat.fragment_size());
     if free < needed { Err(RestoreError::NoSpace { needed, free }) } else { Ok(()) }
 }
 

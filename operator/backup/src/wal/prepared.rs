@@ -9,11 +9,9 @@ use std::{
     path::Path,
 };
 
-use nix::sys::statvfs::statvfs;
+use crate::os::{create_unnamed, link_unnamed, observe_free_bytes};
 
-use crate::os::{create_unnamed, link_unnamed, widen};
-
-/// Nothing is prepared on a volume with less free room than so many segments.
+/// Segments that are fetched ahead leave room for so many others on the volume.
 const SPARE_SEGMENTS: u64 = 32;
 
 #[derive(Debug)]
@@ -25,7 +23,9 @@ pub(super) struct Prepared {
 impl Prepared {
     /// Fails on a tight volume, and on a file system that has no files without a name, such as NFS.
     pub(super) fn write(folder: &Path, content: &[u8]) -> io::Result<Self> {
-        validate_room(folder, content.len() as u64)?;
+        if count_room(folder, content.len() as u64)? == 0 {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
         let mut file = create_unnamed(folder)?;
         file.write_all(content)?;
         file.sync_all()?;
@@ -43,10 +43,9 @@ impl Prepared {
     }
 }
 
-fn validate_room(folder: &Path, segment_bytes: u64) -> io::Result<()> {
-    let volume = statvfs(folder)?;
-    let free = widen(volume.blocks_available()).saturating_mul(volume.fragment_size());
-    if free / SPARE_SEGMENTS < segment_bytes { Err(io::ErrorKind::StorageFull.into()) } else { Ok(()) }
+/// How many segments may be written ahead to the folder's volume.
+pub(super) fn count_room(folder: &Path, segment_bytes: u64) -> io::Result<u64> {
+    Ok((observe_free_bytes(folder)? / segment_bytes.max(1)).saturating_sub(SPARE_SEGMENTS))
 }
 
 #[cfg(test)]
@@ -56,9 +55,8 @@ mod tests {
     #[test]
     fn a_volume_with_room_for_only_a_few_segments_gets_none_ahead() {
         let folder = std::env::temp_dir();
-        let volume = statvfs(&folder).unwrap();
-        let free = widen(volume.blocks_available()) * volume.fragment_size();
-        assert!(validate_room(&folder, free / 1_000).is_ok());
-        assert_eq!(validate_room(&folder, free / 4).unwrap_err().kind(), io::ErrorKind::StorageFull);
+        let free = observe_free_bytes(&folder).unwrap();
+        assert!(count_room(&folder, free / 1_000).unwrap() > 0);
+        assert_eq!(count_room(&folder, free / 4).unwrap(), 0);
     }
 }
