@@ -8,32 +8,21 @@ use std::{
 
 use pgherd_core::{
     backup::{record::ClusterLocation, windows::WalWindow},
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
+    postgres::lsn::Lsn,
 };
 
 use super::{
     WalError, WalName,
     ahead::Ahead,
-    fetch::{Downloaded, FetchOutcome, download, place},
+    fetch::{Delivery, Downloaded, FetchOutcome, download},
     pace::Pace,
     segment_name,
-    timeline_switch::{count_followed, cut_at_switch},
+    timeline_switch::count_followed,
 };
 use crate::store::ObjectStore;
 
 /// So many segments are prepared. With two, the disk writes one while the other is unpacked.
 const PREPARED: usize = 2;
-
-/// What `restore_command` asks for.
-#[derive(Clone, Copy, Debug)]
-pub struct Delivery<'a> {
-    /// The file's name in the archive.
-    pub name: &'a str,
-    /// Where it appears, whole or not at all.
-    pub dest: &'a Path,
-    /// The history that is followed now, which may have changed since the segment was fetched ahead.
-    pub history: Option<&'a TimelineHistory>,
-}
 
 /// The downloads that were begun ahead.
 #[derive(Debug, Default)]
@@ -81,9 +70,10 @@ impl Downloads {
         &self,
         store: &ObjectStore,
         location: &ClusterLocation,
-        Delivery { name, dest, history }: Delivery<'_>,
+        delivery: Delivery<'_>,
         window: WalWindow,
     ) -> Result<FetchOutcome, WalError> {
+        let Delivery { name, dest, history } = delivery;
         let Some(file) = self.take(store, location, name, window, dest.parent()).await? else {
             return Ok(FetchOutcome::Absent);
         };
@@ -95,13 +85,7 @@ impl Downloads {
                 Err(error) => tracing::debug!(%error, "a prepared segment is copied instead of linked"),
             }
         }
-        let content = file.unpack(location, name).await?;
-        let followed = match history {
-            Some(history) => cut_at_switch(content, name, history),
-            None => Some(content),
-        };
-        let Some(followed) = followed else { return Ok(FetchOutcome::Absent) };
-        place(followed, dest).await.map(|()| FetchOutcome::Fetched)
+        delivery.complete(Some(file.unpack(location, name).await?)).await
     }
 
     /// The unpacked file. The segments after it are prepared for `folder`.
@@ -188,7 +172,7 @@ impl Downloads {
 
 #[cfg(test)]
 mod tests {
-    use pgherd_core::postgres::timeline::TimelineId;
+    use pgherd_core::postgres::timeline::{TimelineHistory, TimelineId};
 
     use super::*;
     use crate::{

@@ -32,6 +32,29 @@ pub enum FetchOutcome {
     Absent,
 }
 
+/// What `restore_command` asks for.
+#[derive(Clone, Copy, Debug)]
+pub struct Delivery<'a> {
+    /// The file's name in the archive.
+    pub name: &'a str,
+    /// Where it appears, whole or not at all.
+    pub dest: &'a Path,
+    /// The history that is followed now, which may have changed since the segment was fetched ahead.
+    pub history: Option<&'a TimelineHistory>,
+}
+
+impl Delivery<'_> {
+    /// Places as much of the archive's file as is on the history.
+    pub(super) async fn complete(self, content: Option<Vec<u8>>) -> Result<FetchOutcome, WalError> {
+        let followed = match self.history {
+            Some(history) => content.and_then(|content| cut_at_switch(content, self.name, history)),
+            None => content,
+        };
+        let Some(followed) = followed else { return Ok(FetchOutcome::Absent) };
+        place(followed, self.dest).await.map(|()| FetchOutcome::Fetched)
+    }
+}
+
 /// Brings one file from the archive to `dest`, which appears whole and flushed or not at all.
 ///
 /// # Errors
@@ -42,9 +65,7 @@ pub async fn fetch(
     name: &str,
     dest: &Path,
 ) -> Result<FetchOutcome, WalError> {
-    let Some(content) = read(store, location, name).await? else { return Ok(FetchOutcome::Absent) };
-    place(content, dest).await?;
-    Ok(FetchOutcome::Fetched)
+    Delivery { name, dest, history: None }.complete(read(store, location, name).await?).await
 }
 
 /// As [`fetch`], for a recovery along `history`: a segment, or the part of one, that its timeline wrote after it was left is absent.
@@ -58,12 +79,7 @@ pub async fn fetch_along(
     name: &str,
     dest: &Path,
 ) -> Result<FetchOutcome, WalError> {
-    let content = read(store, location, name).await?;
-    let Some(content) = content.and_then(|content| cut_at_switch(content, name, history)) else {
-        return Ok(FetchOutcome::Absent);
-    };
-    place(content, dest).await?;
-    Ok(FetchOutcome::Fetched)
+    Delivery { name, dest, history: Some(history) }.complete(read(store, location, name).await?).await
 }
 
 /// One file of the archive, checked against its name and the system id; `None` only when the store said that there is none.
