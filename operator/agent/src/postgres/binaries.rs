@@ -110,6 +110,11 @@ impl Binaries {
         Ok(found.and_then(parse_major))
     }
 
+    /// The major version of the programs in this image.
+    pub(crate) async fn observe_image_major() -> Result<Option<u32>, ProgramError> {
+        Self::observe()?.observe_major().await
+    }
+
     /// Runs initdb, without huge pages if its version allows that. It would crash on a node that has huge pages which the pod may not use.
     ///
     /// # Errors

@@ -132,8 +132,7 @@ impl LocalPostgres {
 
     /// The major version of the image's programs.
     async fn observe_version(&self) -> Result<Option<u32>, ProgramError> {
-        let observe = async || Binaries::observe()?.observe_major().await;
-        self.version.get_or_try_init(observe).await.copied()
+        self.version.get_or_try_init(Binaries::observe_image_major).await.copied()
     }
 
     /// What the command line has to say besides postgresql.conf, for this start alone.

@@ -59,7 +59,7 @@ async fn validate_version(agent: &Agent) -> Result<(), StepError> {
     let path = agent.layout.pgdata.join("PG_VERSION");
     let failed = |why: String| StepError::Bootstrap { what: "failed to import the archive", why };
     let data = std::fs::read_to_string(&path).map_err(|error| failed(format!("{}: {error}", path.display())))?;
-    let runs = async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?;
+    let runs = Binaries::observe_image_major().await.map_err(PostgresError::from)?;
     let runs = runs.map(|major| major.to_string()).unwrap_or_default();
     if data.trim() == runs {
         return Ok(());

@@ -155,7 +155,7 @@ async fn validate_copy(agent: &Agent, plan: &ProvenRecovery) -> Result<(), StepE
 
 /// PostgreSQL opens only data of its own major version.
 pub(super) async fn validate_major(backup: &BackupRecord) -> Result<(), StepError> {
-    let image = async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?;
+    let image = Binaries::observe_image_major().await.map_err(PostgresError::from)?;
     let major = backup.server_version / 10_000;
     let Some(image) = image.filter(|image| *image != major) else { return Ok(()) };
     let why = format!(

@@ -127,8 +127,7 @@ pub(in crate::steps::standby) async fn copy(agent: &Agent) -> Result<(), StepErr
 /// Checks all that can be known beforehand, and waits until no other instance copies the source.
 async fn await_turn(agent: &Agent) -> Result<Turn, StepError> {
     let refused = |error: SourceError| refuse(agent, error.to_trouble());
-    let major =
-        async { Binaries::observe()?.observe_major().await }.await.map_err(PostgresError::from)?.unwrap_or_default();
+    let major = Binaries::observe_image_major().await.map_err(PostgresError::from)?.unwrap_or_default();
     let server = read_server(agent).map_err(refused)?;
     let (host, mut client) = server.find_primary().await.map_err(refused)?;
     let failed = |error| refused(SourceError::of_host(&host, &error));
