@@ -39,6 +39,10 @@ async fn a_damaged_record_keeps_the_server_closed_until_the_user_accepts_the_los
     let (segment, begin) = (source.sql(OPEN_SEGMENT), source.sql("SELECT pg_current_wal_insert_lsn()"));
     mark(&source, "d");
     site.archive(&source).await;
+    for row in ["e", "f"] {
+        mark(&source, row);
+        site.archive(&source).await;
+    }
     Damage::Record(begin.parse().unwrap()).apply(&site.store, &site.location, &segment).await;
 
     let data = site.restore("latest", "", &["--target-latest"]).unwrap();
@@ -49,7 +53,10 @@ async fn a_damaged_record_keeps_the_server_closed_until_the_user_accepts_the_los
     assert_eq!(site.recover("offered", "", &["--target-lsn", &position]).await.sql(MARKS), "a b c");
     assert!(log.contains("delete pgherd-planned-end.json"), "{log}");
     fs::remove_file(data.join("pgherd-planned-end.json")).unwrap();
+    let count_temporary = || fs::read_dir(data.join("base/pgsql_tmp")).unwrap().count();
+    assert_eq!(count_temporary(), 1, "the segments behind the damage were fetched ahead");
     assert_eq!(site.start("latest").await.sql(MARKS), "a b c");
+    assert_eq!(count_temporary(), 0, "PostgreSQL deletes them at its start");
 }
 
 #[tokio::test(flavor = "multi_thread")]

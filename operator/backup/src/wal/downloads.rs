@@ -171,7 +171,7 @@ impl Downloads {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use pgherd_core::postgres::timeline::{TimelineHistory, TimelineId};
 
     use super::*;
@@ -180,14 +180,14 @@ mod tests {
         wal::{push, segment::tests::segment},
     };
 
-    const BYTES: u64 = 1 << 20;
+    pub(in crate::wal) const BYTES: u64 = 1 << 20;
     const WINDOW: WalWindow = WalWindow { files: 32, bytes: 8 * BYTES };
 
-    fn name(number: u64) -> String {
+    pub(in crate::wal) fn name(number: u64) -> String {
         segment_name(TimelineId(1), Lsn(number * BYTES), BYTES)
     }
 
-    async fn archive(fake: &FakeStore, numbers: std::ops::Range<u64>) {
+    pub(in crate::wal) async fn archive(fake: &FakeStore, numbers: std::ops::Range<u64>) {
         let (store, file) = (fake.connect().await, tempfile::NamedTempFile::new().unwrap());
         for number in numbers {
             std::fs::write(file.path(), segment(1, number * BYTES, 7)).unwrap();

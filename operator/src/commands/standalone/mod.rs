@@ -25,7 +25,7 @@ use pgherd_backup::{
     recovery_plan::{end_history_at, plan_recovery, read_history},
     restore::{RestoreProgress, RestoreSettings, restore_backup_until, verify_backup_with},
     store::{LONG_RETRY_BUDGET, ObjectStore},
-    wal::{FetchOutcome, fetch, fetch_along},
+    wal::{Delivery, FetchOutcome, fetch, fetch_along},
 };
 use pgherd_core::postgres::timeline::TimelineId;
 use serde_json::json;
@@ -138,7 +138,7 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
             }
         };
         let store = store.with_retry_budget(LONG_RETRY_BUDGET, &cancel);
-        let last_step = recovery::Preparation { store: &store, plan: plan.as_ref() };
+        let last_step = recovery::Preparation { store: &store, plan: plan.as_ref(), parallelism: args.parallelism };
         let restoring =
             restore_backup_until(&store, &location, &args.target, (&settings, Some(&last_step)), sender, cancel);
         let outcome = tokio::join!(restoring, warning).0?;
@@ -199,10 +199,10 @@ pub fn fetch_wal(args: &FetchWalArgs) -> ExitCode {
                 Some(end) => end_history_at(timeline, end),
                 None => read_history(&store, &location.cluster, timeline).await?,
             };
-            let fetched = fetch_along(&store, &location.cluster, &history, &args.name, &args.path).await;
+            let delivery = Delivery { name: &args.name, dest: &args.path, history: Some(&history) };
             let outcome = match planned_end::EndCheck::read(&location)? {
-                Some(check) => check.judge(&store, &location.cluster, &args.name, fetched).await?,
-                None => fetched?,
+                Some(check) => check.deliver(&store, &location.cluster, delivery).await?,
+                None => fetch_along(&store, &location.cluster, &history, &args.name, &args.path).await?,
             };
             if outcome == FetchOutcome::Absent && args.until.is_none() && !args.name.ends_with(".history") {
                 recovery::validate_not_pruned(&store, &location).await?;

@@ -9,12 +9,16 @@ use std::{
 };
 
 use pgherd_backup::{
+    memory::observe_allowance,
     recovery_plan::{EndCause, PlannedEnd, ProvenRecovery},
     store::ObjectStore,
-    wal::{FetchOutcome, WalError, WalName},
+    wal::{Delivery, FetchOutcome, Spool, WalError, WalName},
 };
 use pgherd_core::{
-    backup::record::{BackupLocation, ClusterLocation},
+    backup::{
+        record::{BackupLocation, ClusterLocation},
+        windows::Beside,
+    },
     postgres::{segment::Segment, timeline::TimelineId},
 };
 use serde::{Deserialize, Serialize};
@@ -30,12 +34,15 @@ pub(super) struct EndCheck {
     planned: PlannedEnd,
     /// The timeline on which the replay ends.
     timeline: TimelineId,
+    /// The restore's `--parallelism`.
+    parallelism: Option<u32>,
 }
 
 impl EndCheck {
-    pub(super) fn write(data: &Path, plan: &ProvenRecovery) -> io::Result<()> {
+    pub(super) fn write(data: &Path, plan: &ProvenRecovery, parallelism: Option<u32>) -> io::Result<()> {
         let mut file = fs::File::create(data.join(PLAN_FILE))?;
-        file.write_all(&serde_json::to_vec(&Self { planned: plan.planned.clone(), timeline: plan.timeline })?)?;
+        let check = Self { planned: plan.planned.clone(), timeline: plan.timeline, parallelism };
+        file.write_all(&serde_json::to_vec(&check)?)?;
         file.sync_all()
     }
 
@@ -48,8 +55,21 @@ impl EndCheck {
         parsed.map_err(|error| format!("{PLAN_FILE} is damaged ({error}): restore again, or delete that file").into())
     }
 
+    /// Answers a request of PostgreSQL. The plan also says which segments are worth fetching ahead.
+    pub(super) async fn deliver(
+        &self,
+        store: &ObjectStore,
+        location: &ClusterLocation,
+        delivery: Delivery<'_>,
+    ) -> Result<FetchOutcome, Box<dyn Error>> {
+        let window = observe_allowance(self.parallelism).wal(Beside::Server);
+        let spool = Spool { store, location, data: Path::new("."), window };
+        let fetched = spool.deliver(delivery, |next| !self.planned.can_do_without(next)).await;
+        self.judge(store, location, delivery.name, fetched).await
+    }
+
     /// Takes the outcome of the request for the file `name`, and returns the answer for PostgreSQL.
-    pub(super) async fn judge(
+    async fn judge(
         &self,
         store: &ObjectStore,
         location: &ClusterLocation,
@@ -87,6 +107,7 @@ impl EndCheck {
             )
             .into());
         }
+        Spool::clear(Path::new("."))?;
         Ok([PLAN_FILE, FURTHEST_FILE].into_iter().try_for_each(fs::remove_file)?)
     }
 }

@@ -40,6 +40,7 @@ pub(super) fn ask(target: RecoveryTarget, timeline: Option<u32>) -> RecoveryQues
 pub(super) struct Preparation<'a> {
     pub(super) store: &'a ObjectStore,
     pub(super) plan: Option<&'a ProvenRecovery>,
+    pub(super) parallelism: Option<u32>,
 }
 
 #[async_trait]
@@ -47,6 +48,7 @@ impl LastStep for Preparation<'_> {
     async fn take(&self, data: &Path) -> Result<(), Box<dyn Error + Send + Sync>> {
         if let Some(plan) = self.plan {
             plan.prepare(self.store, data).await?;
+            EndCheck::write(data, plan, self.parallelism)?;
         }
         write_recovery(data, self.plan)
     }
@@ -86,7 +88,6 @@ fn write_recovery(data: &Path, plan: Option<&ProvenRecovery>) -> Result<(), Box<
     }
     settings.write_all(render_settings(&program.display().to_string(), plan).as_bytes())?;
     settings.sync_all()?;
-    EndCheck::write(data, plan)?;
     fs::write(data.join("recovery.signal"), "")?;
     Ok(())
 }
