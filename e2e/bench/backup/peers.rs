@@ -52,6 +52,9 @@ pub(crate) const PGHERD_LOCAL: &str = "pgherd-local";
 /// This is the only peer that does not use MinIO.
 pub(crate) const PGHERD_AZURITE: &str = "pgherd-azurite";
 
+/// It only takes part in the recovery, where it reads pgherd's backup.
+pub(crate) const BY_HAND: Peer = Peer { backs_up: false, restores: false, ..peer("pgherd-by-hand", "pgherd") };
+
 /// In the order in which they take turns; pgherd is first, since a ceiling takes the size of its backup.
 pub(crate) const PEERS: [Peer; 17] = [
     loaded(streaming(peer(PGHERD, "pgherd")), "the server (MAX_RATE)"),

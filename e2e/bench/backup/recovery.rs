@@ -20,7 +20,7 @@ use crate::{
     figures::Figures,
     link::Link,
     meter::Meter,
-    peers::{PGHERD, Peer},
+    peers::{BY_HAND, PGHERD, Peer},
     place::{Place, Side, last_lines},
     servers::Server,
     sets::Set,
@@ -46,6 +46,9 @@ pub(crate) struct RecoveryArgs {
     /// What slows the recovery down.
     #[arg(long, value_enum, value_delimiter = ',', default_values_t = [Bottleneck::None, Bottleneck::Disk, Bottleneck::Store])]
     bottlenecks: Vec<Bottleneck>,
+    /// Also recover pgherd's backup without the agent.
+    #[arg(long)]
+    by_hand: bool,
     /// The kernel's counters of the disk at /work/limited, if `run.sh` could make one.
     #[arg(long)]
     limited_disk: Option<PathBuf>,
@@ -100,11 +103,13 @@ pub(crate) async fn measure_all(
     out: &Path,
     figures: &mut Figures,
 ) -> Result<()> {
-    let peers: Vec<&Peer> = here.iter().copied().filter(|peer| [PGHERD, "pgbackrest"].contains(&peer.name)).collect();
+    let mut peers: Vec<&Peer> =
+        here.iter().copied().filter(|peer| [PGHERD, "pgbackrest"].contains(&peer.name)).collect();
     if peers.is_empty() {
         return Ok(());
     }
     let digest = fill_store(place, args, &peers).await?;
+    peers.extend(args.by_hand.then_some(&BY_HAND));
     for &bottleneck in &args.bottlenecks {
         let counters = args.limited_disk.as_deref().filter(|_| bottleneck == Bottleneck::Disk);
         if bottleneck == Bottleneck::Disk && counters.is_none() {
