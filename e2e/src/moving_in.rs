@@ -10,7 +10,7 @@ use crate::{
     certificates::put_certificate,
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
-    namespace::with_namespace,
+    namespace::with_two_namespaces,
     postgres::{major, psql},
     realistic::Fixture,
     regions::{NAME, copy_secret},
@@ -65,10 +65,8 @@ pub async fn with_move(
     test: impl AsyncFnOnce(Move) -> Result<()>,
 ) -> Result<()> {
     let [old, new] = ["old", "new"].map(|side| format!("{name}-{side}"));
-    let in_both = async |old: &str| {
-        with_namespace(&new, async |new| test(Box::pin(Move::create(client, old, new, instances)).await?).await).await
-    };
-    Box::pin(with_namespace(&old, in_both)).await?;
+    let in_both = async || test(Box::pin(Move::create(client, &old, &new, instances)).await?).await;
+    with_two_namespaces([&old, &new], in_both).await?;
     store::forget(&format!("{new}/")).await
 }
 

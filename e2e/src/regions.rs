@@ -12,7 +12,7 @@ use crate::{
     certificates::put_certificate,
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
-    namespace::with_namespace,
+    namespace::with_two_namespaces,
     postgres::{major, psql},
     store::{self, mc},
     store_faults::{self, StoreProxy},
@@ -54,10 +54,8 @@ pub struct Regions {
 /// The test's error, or the regions could not be set up.
 pub async fn with_regions(client: &Client, name: &str, test: impl AsyncFnOnce(Regions) -> Result<()>) -> Result<()> {
     let [south, north] = ["south", "north"].map(|side| format!("{name}-{side}"));
-    let in_both = async |south: &str| {
-        with_namespace(&north, async |north| test(Box::pin(Regions::create(client, south, north)).await?).await).await
-    };
-    Box::pin(with_namespace(&south, in_both)).await?;
+    let in_both = async || test(Box::pin(Regions::create(client, &south, &north)).await?).await;
+    with_two_namespaces([&south, &north], in_both).await?;
     for bucket in [&south, &north] {
         mc(&["rb", "--force", &format!("local/{bucket}")]).await?;
     }
