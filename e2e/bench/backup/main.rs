@@ -110,13 +110,15 @@ struct RunArgs {
     rate: u64,
     #[command(flatten)]
     recovery: recovery::RecoveryArgs,
-    /// Only peers whose names begin so.
+    /// Only the peers of these names. Any other word chooses the names that begin with it.
     only: Vec<String>,
 }
 
 impl RunArgs {
     fn is_wanted(&self, peer: &Peer) -> bool {
-        self.only.is_empty() || self.only.iter().any(|name| peer.name.starts_with(name))
+        let is_name = |word: &str| PEERS.iter().any(|known| known.name == word);
+        let chooses = |word: &String| if is_name(word) { peer.name == word } else { peer.name.starts_with(word) };
+        self.only.is_empty() || self.only.iter().any(chooses)
     }
 }
 
