@@ -50,7 +50,7 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Measures; run.sh calls it.
-    Run(RunArgs),
+    Run(Box<RunArgs>),
     /// Stands in for pgherd's agent.
     StandIn(StandInArgs),
     /// Recovers the newest backup with pgherd's real agent.
