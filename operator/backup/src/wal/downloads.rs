@@ -129,15 +129,9 @@ impl Downloads {
         self.lock().begun.forget();
     }
 
-    /// As many of the segments after this one as the window holds.
+    /// The following segments, up to the last one that is needed.
     fn name_next(&self, name: &str, segment_bytes: u64, window: WalWindow) -> Vec<String> {
-        let Ok(WalName::Segment { timeline, log, segment, partial: false }) = WalName::parse(name) else {
-            return Vec::new();
-        };
-        let begin = (u64::from(log) << 32) + u64::from(segment) * segment_bytes;
-        let begins =
-            (1..=window.count(segment_bytes) as u64).map_while(|ahead| begin.checked_add(ahead * segment_bytes));
-        let names = begins.map(|begin| segment_name(timeline, Lsn(begin), segment_bytes));
+        let names = name_following(name, segment_bytes, window).into_iter();
         names.take_while(|name| self.last.as_ref().is_none_or(|last| name <= last)).collect()
     }
 
@@ -168,6 +162,16 @@ impl Downloads {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// As many of the segments after this one as the window holds. No segment follows another kind of file.
+pub(super) fn name_following(name: &str, segment_bytes: u64, window: WalWindow) -> Vec<String> {
+    let Ok(WalName::Segment { timeline, log, segment, partial: false }) = WalName::parse(name) else {
+        return Vec::new();
+    };
+    let begin = (u64::from(log) << 32) + u64::from(segment) * segment_bytes;
+    let begins = (1..=window.count(segment_bytes) as u64).map_while(|ahead| begin.checked_add(ahead * segment_bytes));
+    begins.map(|begin| segment_name(timeline, Lsn(begin), segment_bytes)).collect()
 }
 
 #[cfg(test)]

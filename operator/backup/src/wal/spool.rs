@@ -10,23 +10,21 @@ use std::{
 };
 
 use futures::future::join_all;
-use pgherd_core::{
-    backup::{record::ClusterLocation, windows::WalWindow},
-    postgres::segment::Segment,
-};
+use pgherd_core::backup::{record::ClusterLocation, windows::WalWindow};
 use tokio::time::{Instant, timeout};
 
 use super::{
     WalError,
+    downloads::name_following,
     fetch::{Delivery, Downloaded, FetchOutcome, download},
     object::Names,
     prepared::count_room,
 };
 use crate::store::ObjectStore;
 
-/// PostgreSQL takes this for temporary files of its own. So it deletes the folder at each start, and no backup includes it.
+/// PostgreSQL treats this folder as one of its temporary files. So it deletes the folder at each start, and no backup includes it.
 const FOLDER: &str = "base/pgsql_tmp/pgsql_tmp.pgherd-wal";
-/// A download ahead is given up after this time.
+/// The timeout of each download in a batch.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The segments that wait in a data directory.
@@ -38,7 +36,7 @@ pub struct Spool<'a> {
     pub location: &'a ClusterLocation,
     /// The data directory.
     pub data: &'a Path,
-    /// It limits a batch, in memory and on the disk.
+    /// The window limits a batch, in memory and on the disk.
     pub window: WalWindow,
 }
 
@@ -61,10 +59,12 @@ impl Spool<'_> {
         };
         let width = decide_width(began.elapsed());
         let content = object.unpack(self.location, delivery.name).await?;
-        let segment = Segment::parse(delivery.name, content.len() as u64);
+        let segment_bytes = content.len() as u64;
+        let following = name_following(delivery.name, segment_bytes, self.window);
         let outcome = delivery.complete(Some(content)).await?;
-        if let (FetchOutcome::Fetched, Some(segment)) = (outcome, segment) {
-            tolerate(self.fill(segment, width, is_needed).await);
+        if outcome == FetchOutcome::Fetched && !following.is_empty() {
+            let needed = following.into_iter().take_while(|name| is_needed(name));
+            tolerate(self.fill(needed, segment_bytes, width).await);
         }
         Ok(outcome)
     }
@@ -95,12 +95,11 @@ impl Spool<'_> {
         Some(content)
     }
 
-    /// Replaces the folder's content with at most `width` segments that follow `last`.
-    async fn fill(&self, last: Segment, width: u64, is_needed: impl Fn(&str) -> bool) -> io::Result<()> {
+    /// Replaces the folder's content with at most `width` of these segments. They get half of the spare room at most.
+    async fn fill(&self, names: impl Iterator<Item = String>, segment_bytes: u64, width: u64) -> io::Result<()> {
         Self::clear(self.data)?;
-        let width = width.min(self.window.count(last.bytes) as u64).min(count_room(self.data, last.bytes)? / 2);
-        let names = (1..=width).map(|ahead| Segment { number: last.number + ahead, ..last }.to_string());
-        let batch = names.take_while(|name| is_needed(name)).map(|name| self.fetch_ahead(name));
+        let width = width.min(count_room(self.data, segment_bytes)? / 2);
+        let batch = names.zip(0..width).map(|(name, _)| self.fetch_ahead(name));
         join_all(batch).await.into_iter().collect()
     }
 
@@ -116,13 +115,13 @@ impl Spool<'_> {
     }
 }
 
-/// So many downloads end well before their timeout, even if the link is so thin that they have to take turns.
+/// Returns how many downloads would end well before their timeout, even if a slow link carries only one at a time.
 fn decide_width(one_download: Duration) -> u64 {
     let width = (BATCH_TIMEOUT / 2).as_millis() / one_download.as_millis().max(1);
     u64::try_from(width).unwrap_or(u64::MAX)
 }
 
-/// Work ahead must not end a recovery. A fault that lasts is reported when PostgreSQL asks for that segment.
+/// A failure of the cache must not end a recovery. A fault that lasts is reported when PostgreSQL asks for that segment.
 fn tolerate<T>(outcome: Result<T, impl std::error::Error>) -> Option<T> {
     outcome.inspect_err(|error| tracing::debug!(%error, "a segment is fetched only when it is needed")).ok()
 }
