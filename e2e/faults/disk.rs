@@ -11,6 +11,7 @@ use futures::future::try_join_all;
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
+    control_plane::state_folder,
     kubectl::{kubectl, run, script},
     wait::{Polled, until},
 };
@@ -34,10 +35,6 @@ pub(crate) async fn heal() {
         drop(mount.thaw().await);
         drop(fs::remove_file(mount.folder.join(BALLAST)));
     }
-}
-
-fn state_folder() -> PathBuf {
-    std::env::var_os("PGHERD_CLUSTER_DIR").map_or_else(|| "/var/lib/pgherd-cluster".into(), PathBuf::from)
 }
 
 /// A volume, wherever it is mounted.

@@ -4,13 +4,16 @@ use std::{fs, os::unix::fs::PermissionsExt, time::Duration};
 
 use pgherd_e2e::{
     Result,
-    kubectl::{kubectl, root, run},
+    kubectl::{kubectl, run},
     nodes, operators,
     postgres::psql,
 };
 use tokio::time::sleep;
 
-use crate::scene::{Scene, claim};
+use crate::{
+    run::secrets_folder,
+    scene::{Scene, claim},
+};
 
 /// Whether the server is a standby, and how many rows it shows that were never acknowledged.
 const QUESTION: &str = "SELECT pg_is_in_recovery(), count(*) FROM never_acknowledged";
@@ -26,7 +29,7 @@ impl NodeClient {
     pub(crate) async fn new(scene: &Scene, node: &str) -> Result<Self> {
         let service = format!("service/{}-rw", scene.cluster.name);
         let address = kubectl(scene.namespace(), &["get", &service, "-o", "jsonpath={.spec.clusterIP}"]).await?;
-        let secrets = root().join("target/faults-secrets");
+        let secrets = secrets_folder();
         let passfile = secrets.join("passfile");
         fs::write(&passfile, format!("*:*:*:*:{}\n", fs::read_to_string(secrets.join("password"))?))?;
         fs::set_permissions(&passfile, fs::Permissions::from_mode(0o600))?;

@@ -7,7 +7,7 @@ use pgherd_e2e::{
     Result,
     cluster::TIMEOUT,
     containers::{self, Container},
-    operators,
+    control_plane, operators,
     partition::{self, API_ADDRESS, Direction},
     wait::{Polled, until},
 };
@@ -258,8 +258,7 @@ pub(crate) async fn packets_lost(scene: &Scene) -> Result<()> {
 /// No name is answered while a primary's PostgreSQL dies, and then its successor's whole container. Instances find each other by the
 /// addresses in the register and in their pods' status; clients of this fault's writer need the name.
 pub(crate) async fn dns_down(scene: &Scene) -> Result<()> {
-    let pid = std::fs::read_to_string("/var/lib/pgherd-cluster/run/coredns.pid")?;
-    let pid: [u32; 1] = [pid.split_whitespace().next().ok_or("no pid of CoreDNS")?.parse()?];
+    let pid = [control_plane::read_pid("coredns")?];
     containers::send("STOP", &pid).await?;
     let outcome = async {
         scene.primary_container()?.signal("KILL", &[containers::Kind::Postmaster]).await?;

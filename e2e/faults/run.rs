@@ -213,9 +213,14 @@ fn program() -> Result<String> {
     Ok(program.to_string_lossy().into_owned())
 }
 
+/// Each local Kubernetes has its own folder, so that faults can run on several of them at the same time.
+pub(crate) fn secrets_folder() -> PathBuf {
+    control_plane::state_folder().join("faults-secrets")
+}
+
 /// The application's credentials and the CA as files that only this user can read.
 async fn provide_secrets(cluster: &Cluster) -> Result<PathBuf> {
-    let folder = root().join("target/faults-secrets");
+    let folder = secrets_folder();
     std::fs::create_dir_all(&folder)?;
     std::fs::set_permissions(&folder, std::fs::Permissions::from_mode(0o700))?;
     let secrets: Api<Secret> = Api::namespaced(cluster.client.clone(), &cluster.namespace);

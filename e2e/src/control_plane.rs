@@ -18,12 +18,20 @@ const TABLE: [&str; 2] = ["inet", "e2e_faults"];
 /// Addresses of pods: nodes and their kubelets go on as before.
 const PODS: &str = "10.244.0.0/16";
 
-fn state_folder() -> PathBuf {
-    std::env::var("PGHERD_CLUSTER_DIR").unwrap_or_else(|_| "/var/lib/pgherd-cluster".into()).into()
+/// The folder in which the embedded Kubernetes keeps its state. `make cluster-down` deletes it.
+#[must_use]
+pub fn state_folder() -> PathBuf {
+    std::env::var_os("PGHERD_CLUSTER_DIR").map_or_else(|| "/var/lib/pgherd-cluster".into(), PathBuf::from)
 }
 
-fn pid_file() -> PathBuf {
-    state_folder().join("run/apiserver.pid")
+/// The process of a part of the embedded Kubernetes, by its name in `e2e/cluster/up.sh`.
+///
+/// # Errors
+/// It is not a process of this machine.
+pub fn read_pid(component: &str) -> Result<u32> {
+    let text = std::fs::read_to_string(state_folder().join(format!("run/{component}.pid")))?;
+    let pid = text.split_whitespace().next().ok_or_else(|| format!("the pid file of {component} is empty"))?;
+    Ok(pid.parse()?)
 }
 
 /// The API server's process on this machine.
@@ -31,9 +39,7 @@ fn pid_file() -> PathBuf {
 /// # Errors
 /// It is not a process of this machine.
 pub fn api_server() -> Result<u32> {
-    let text = std::fs::read_to_string(pid_file())?;
-    let pid = text.split_whitespace().next().ok_or("the API server's pid file is empty")?;
-    Ok(pid.parse()?)
+    read_pid("apiserver")
 }
 
 /// Waits until the API server answers.
