@@ -1,5 +1,6 @@
 # A copy of the cluster in production.yaml, in which personal data is masked before any client can connect. If the script fails, the copy
-# stays closed. Replace the store, and write the script for your own tables. See docs/scripts.md for what masking does not protect.
+# stays closed. Replace the store, and write the script for your own tables. It runs as the owner of the database.
+# See docs/scripts.md for tables of other owners, and for what masking does not protect.
 apiVersion: v1
 kind: ConfigMap
 metadata:

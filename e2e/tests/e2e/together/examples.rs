@@ -44,7 +44,9 @@ async fn the_staging_copy_has_the_data_of_the_production_example() -> Result<()>
         start(client, namespace, &read("production")?).await?;
         let primary = Cluster::new(client, namespace, "shop").primary().await?;
         psql(namespace, &primary, "app", "CREATE TABLE orders AS SELECT 'from production' AS state").await?;
-        let customers = "CREATE TABLE customers AS SELECT 1 AS id, 'real@example.org' AS email, '1234' AS phone";
+        // The example masks as the database's owner, so the table must belong to that role.
+        let customers = "SET ROLE app; \
+                         CREATE TABLE customers AS SELECT 1 AS id, 'real@example.org' AS email, '1234' AS phone";
         psql(namespace, &primary, "app", customers).await?;
         back_up(namespace, "shop").await?;
         start(client, namespace, &read("staging-copy")?).await?;
