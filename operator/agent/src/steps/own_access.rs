@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::stop::stop_within;
 use crate::{
     base::{causes::describe_chain, clock::wall_time},
-    postgres::config::Role,
+    postgres::{config::Role, own_access::OwnAccess},
     state::agent::Agent,
 };
 
@@ -31,7 +31,14 @@ pub(super) async fn repair(agent: &Agent, role: &Role) -> bool {
         return false;
     }
     state.repaired_at = Some(Instant::now());
-    let (repaired, is_stopped) = match async { postgres.connect(TIMEOUT).await?.repair_access().await }.await {
+    let session = postgres.connect(TIMEOUT).await;
+    // The fault may have passed by itself, and a repair would then be a false alarm.
+    if let Ok(session) = &session
+        && session.sample().await.is_ok_and(|sample| !matches!(sample.access, OwnAccess::Refused(_)))
+    {
+        return false;
+    }
+    let (repaired, is_stopped) = match async { session?.repair_access().await }.await {
         // A restart that has not helped is not repeated.
         Err(error) if error.is_shut_out() && state.restarted_for.insert(error.to_string()) => {
             agent.board.set_phase(Phase::Starting, "PostgreSQL restarts, so that pgherd can repair its own access");

@@ -120,3 +120,37 @@ async fn the_agents_session_gives_way_to_a_drop_of_its_database() {
     wait_serving(&all[0]).await;
     all.remove(0).terminate().await;
 }
+
+/// The next sample fails, and later ones fail as long as the sequence `calls` is below 2.
+const FAIL_A_SAMPLE: &str = "CREATE SEQUENCE public.calls MINVALUE -1000000 START 1; \
+    ALTER FUNCTION pg_catalog.pg_last_xact_replay_timestamp RENAME TO set_aside; \
+    CREATE FUNCTION pg_catalog.pg_last_xact_replay_timestamp() RETURNS timestamptz LANGUAGE plpgsql AS \
+    $$ BEGIN IF nextval('public.calls') < 2 THEN RAISE 'the query has failed'; END IF; RETURN NULL; END $$";
+
+/// A promotion or a conflict with the recovery can make a single query fail in the same way.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_query_is_reported_only_if_it_fails_again_and_causes_no_repair() {
+    let (_cluster, mut all) = start_cluster(1).await;
+    let primary = all.remove(0);
+    let admin = session(&primary, "postgres").await;
+    let count_calls =
+        async || admin.query("SELECT last_value FROM public.calls", &[]).await.unwrap()[0].get::<_, i64>(0);
+    admin.execute(FAIL_A_SAMPLE).await.unwrap();
+    // The agent's session has prepared its queries with the real function.
+    let end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
+        WHERE application_name = 'pgherd' AND datname = 'postgres' AND pid <> pg_backend_pid()";
+    admin.execute(end).await.unwrap();
+    wait_until("the agent has taken two more samples", async || {
+        assert_eq!(primary.agent.board.status().health.refused_session, None);
+        count_calls().await >= 3
+    })
+    .await;
+
+    admin.execute("SELECT setval('public.calls', -1000000)").await.unwrap();
+    let status = wait_for(&primary, "warning", |status| status.health.refused_session.is_some()).await;
+    assert!(status.health.refused_session.unwrap().contains("the query has failed"));
+    let reported_at = count_calls().await;
+    wait_until("five more samples have failed", async || count_calls().await >= reported_at + 5).await;
+    assert_eq!(primary.agent.board.status().health.last_repair, None);
+    primary.terminate().await;
+}
