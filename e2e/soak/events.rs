@@ -76,8 +76,10 @@ async fn run_event(scene: &Scene, event: Event) -> Result<()> {
         Event::Drain(which) => disrupt(scene, drain(scene, scene.cluster(which))).await,
         Event::EditDump => edit_dump(scene).await,
         Event::EditParameter(which) => {
-            let set = async |value: Value| scene.cluster(which).patch(json!({"spec": {"postgresql": value}})).await;
-            for_a_while(set(json!({"parameters": {"work_mem": "5MB"}})), set(Value::Null)).await
+            let set = async |parameters: Value| {
+                scene.cluster(which).patch(json!({"spec": {"postgresql": {"parameters": parameters}}})).await
+            };
+            for_a_while(set(json!({"work_mem": "5MB"})), set(Value::Null)).await
         }
         Event::StoreOutage => {
             let down = [Rule::always(StoreFault::Down)];
