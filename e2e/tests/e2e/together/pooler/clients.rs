@@ -28,7 +28,9 @@ impl Clients<'_> {
         // PgBouncer passes it on since 1.26.
         let seen = self.call("schemas").await?;
         let is_right = |line: &str| line == "tenant" || line.ends_with("parameter in options: search_path");
-        claim(!seen.is_empty() && seen.lines().all(is_right), || format!("another schema: {seen}"))
+        // PgBouncer sends a notice to a client that has waited five seconds for a server.
+        let answers: Vec<&str> = seen.lines().filter(|line| !line.ends_with("client being queued")).collect();
+        claim(!answers.is_empty() && answers.into_iter().all(is_right), || format!("another schema: {seen}"))
     }
 
     /// PostgreSQL 18 has no slow case.
