@@ -52,7 +52,7 @@ pub(crate) async fn objects_damaged(scene: &Scene) -> Result<()> {
         ];
         // A cluster that has always been on its first timeline has none.
         kinds.extend(histories.then_some((&["/wal/", ".history"][..], ".history is damaged")));
-        kinds.push((&["/wal/", ".zst"], "could not restore file"));
+        kinds.push((&["/wal/", ".zst"], "its object is damaged"));
         let mut applied = false;
         for (parts, name) in kinds {
             backed.proxy.inject(&[Rule::of(StoreFault::FlipAnswer, "GET", parts)]).await?;
