@@ -21,6 +21,9 @@ async fn readers_leave_a_replica_that_was_promoted() -> Result<()> {
         apply(namespace, &manifests::cluster("c", 2, &(manifests::backup_to_store() + more))).await?;
         let cluster = Cluster::new(client, namespace, "c");
         let before = cluster.wait_ready(2).await?;
+        let refusals = "--field-selector=reason=FailedCreate,involvedObject.kind=ReplicaSet";
+        let refused = kubectl(namespace, &["get", "events", refusals, "-o=jsonpath={.items[*].message}"]).await?;
+        claim(refused.is_empty(), || format!("Kubernetes refused the pods of a new pooler: {refused}"))?;
         let toolbox = Toolbox::start(namespace, "c").await?;
         let wait_recovery = async |service: &str, expected: &str| {
             until(&format!("pg_is_in_recovery() to be {expected} behind {service}"), TIMEOUT, async || {

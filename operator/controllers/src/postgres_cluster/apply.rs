@@ -153,7 +153,8 @@ impl Round<'_> {
         self.note(applier.apply(store, &service, objects).await);
     }
 
-    /// The Deployment first: what it needs belongs to it, and goes with it where no pooler is wanted any more.
+    /// The Deployment owns the objects that its pods need, so that they are deleted with it. It is therefore created first.
+    /// It stays paused until those objects are applied, because Kubernetes would refuse its pods and report a failure.
     async fn keep_pooler(
         &mut self,
         applier: &Applier<'_>,
@@ -166,19 +167,23 @@ impl Round<'_> {
         let Some(wanted) = wanted else { return self.delete_own(&stores.deployments, cluster, &name).await };
         let live = stores.deployments.get(&cluster.namespace, &name);
         let live = live.filter(|live| is_controlled_by(&live.metadata, &cluster.uid));
-        self.note(applier.apply(&stores.deployments, &wanted.deployment, objects).await);
-        let Some(owner) = live.and_then(|live| live.controller_owner_ref(&())) else { return };
-        let PoolerResources { target: _, deployment: _, account, role, role_binding, config_map, service, budget } =
+        let Some(owner) = live.and_then(|live| live.controller_owner_ref(&())) else {
+            let mut paused = wanted.deployment.clone();
+            paused.spec.get_or_insert_default().paused = Some(true);
+            return self.note(applier.apply(&stores.deployments, &paused, objects).await);
+        };
+        let PoolerResources { target: _, deployment, account, role, role_binding, config_map, service, budget } =
             &wanted.clone().owned_by(&owner);
         let pods = list_pooler_pods(self.context, cluster, target);
         let config_map = &with_peers(config_map, stores.config_maps.get(&cluster.namespace, &name).as_deref(), &pods);
-        let applier = Applier { owner_uid: &owner.uid, ..*applier };
-        self.note(applier.apply(&stores.accounts, account, objects).await);
-        self.note(applier.apply(&stores.roles, role, objects).await);
-        self.note(applier.apply(&stores.role_bindings, role_binding, objects).await);
-        self.note(applier.apply(&stores.config_maps, config_map, objects).await);
-        self.note(applier.apply(&stores.services, service, objects).await);
-        self.note(applier.apply(&stores.budgets, budget, objects).await);
+        let for_deployment = Applier { owner_uid: &owner.uid, ..*applier };
+        self.note(for_deployment.apply(&stores.accounts, account, objects).await);
+        self.note(for_deployment.apply(&stores.roles, role, objects).await);
+        self.note(for_deployment.apply(&stores.role_bindings, role_binding, objects).await);
+        self.note(for_deployment.apply(&stores.config_maps, config_map, objects).await);
+        self.note(for_deployment.apply(&stores.services, service, objects).await);
+        self.note(for_deployment.apply(&stores.budgets, budget, objects).await);
+        self.note(applier.apply(&stores.deployments, deployment, objects).await);
     }
 
     /// Deletes an object that the spec no longer asks for. Somebody else's object of that name stays.
