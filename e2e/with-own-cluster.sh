@@ -49,6 +49,9 @@ run_inside() { # NUMBER COMMAND...
     umount "$folder"
     mount -t "$type" -o "$options" cgroup "$folder"
   done
+  # The new /run would hide the mounts that are inherited from the usual cluster, and down.sh could not unmount them.
+  # A mount can disappear meanwhile with its container, so a failure is expected here. down.sh reports what remains.
+  awk '$2 ~ /^\/run\// {print $2}' /proc/mounts | sort -r | xargs -r umount --lazy --quiet || true
   mount -t tmpfs -o mode=755 tmpfs /run
   mkdir -p "$logs/cluster-$1"
   mount --bind "$logs/cluster-$1" "$logs"
