@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use pgherd_agent::{lease::store::MemoryRegister, steps::seal::seal};
+use pgherd_agent::{lease::store::MemoryRegister, steps::seal::seal, volume::folders::list_names};
 use pgherd_backup::wal::missing_segments;
 use pgherd_core::{
     agent_api::{DataSource, InstanceStatus},
@@ -11,7 +11,7 @@ use pgherd_core::{
     cluster::register::{Handover, Term},
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
-use pgherd_test_kit::server::Server;
+use pgherd_test_kit::{server::Server, wait_while};
 
 use crate::support::{
     Cluster, Instance,
@@ -87,7 +87,10 @@ async fn expect_everything(mut scene: Scene, source: DataSource) {
     assert!(wait_for(&scene.first, "done with counting", counted).await.archive.left_over > 0);
     scene.minio.start_again().await;
     wait_for(&scene.first, "done", |status| status.archive.left_over == 0).await;
-    assert!(!scene.first.agent.layout.kept_wal().exists());
+    let layout = &scene.first.agent.layout;
+    assert_eq!(list_names(&layout.kept_wal()).unwrap(), Vec::<String>::new());
+    // The agent deletes the folder after its last segment, and may count in between.
+    wait_while("the empty folder is still there", async || layout.kept_wal().exists()).await;
 
     let status = scene.second.agent.board.status();
     let (history, system_id) = (status.history.unwrap(), status.system_id.unwrap());
