@@ -40,7 +40,7 @@ async fn show_count(agent: &Agent) {
         tracing::warn!(error = describe_chain(error), "failed to look for kept data directories");
     }
     agent.board.update(|status| {
-        status.archive.left_over = segments;
+        status.archive.left_over = choose_count(status.archive.left_over, (segments, is_complete));
         // If the volume can't be read, the report is not marked as complete for this term.
         let Ok(kept_folder) = kept_folder else { return };
         status.kept_folder = kept_folder;
@@ -48,6 +48,12 @@ async fn show_count(agent: &Agent) {
             status.archive.left_over_term = term_of_another;
         }
     });
+}
+
+/// The number to report after a new count. A count that could not read every folder does not lower it, because the operator would take
+/// the lower number as proof for the rest of the term.
+fn choose_count(reported: u64, (segments, is_complete): (u64, bool)) -> u64 {
+    if is_complete { segments } else { segments.max(reported) }
 }
 
 /// The number of segments, and whether all places could be looked at. A former primary keeps its segments only when it begins to follow,
@@ -97,5 +103,16 @@ mod tests {
         assert_eq!(count(&layout, true), (1, false), "the marks can't be listed");
         fs::write(layout.pgdata.join(FILE_NAME), "damaged").unwrap();
         assert_eq!(count(&layout, true), (1, false));
+    }
+
+    #[test]
+    fn a_folder_that_becomes_unreadable_does_not_change_the_reported_count() {
+        let root = tempfile::tempdir().unwrap();
+        let layout = Layout { volume: root.path().to_owned(), pgdata: root.path().join("pgdata"), ..Layout::pod() };
+        fs::write(layout.kept_wal(), "").unwrap();
+        assert_eq!(choose_count(5, count(&layout, true)), 5);
+        assert_eq!(choose_count(0, count(&layout, true)), 0, "an earlier proof stays valid");
+        fs::remove_file(layout.kept_wal()).unwrap();
+        assert_eq!(choose_count(5, count(&layout, true)), 0);
     }
 }
