@@ -34,7 +34,7 @@ use crate::{
     base::layout::{Layout, slot_name},
     postgres::extensions,
     volume::{
-        folders::may_exist,
+        folders::list_names,
         inherited::{keep_inherited, read_text},
         local_state::{sync_folder, write_durably},
     },
@@ -188,7 +188,8 @@ fn build_conf_input(
             _ => String::new(),
         },
         synchronous_standby_names: role.standby_names(),
-        keeps_files: may_exist(&layout.kept_wal()),
+        // An agent that is killed can leave the folder empty. A folder that can't be read may hold links.
+        keeps_files: !list_names(&layout.kept_wal()).is_ok_and(|names| names.is_empty()),
         parameters: with_wal_limits(config.parameters.clone(), observe_wal_room(layout), segment_bytes),
         segment_bytes,
         fitted,

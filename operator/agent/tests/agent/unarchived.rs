@@ -3,7 +3,12 @@
 
 use std::fs;
 
-use pgherd_agent::{lease::store::MemoryRegister, steps::seal::seal, volume::folders::list_names};
+use pgherd_agent::{
+    lease::store::MemoryRegister,
+    postgres::config::{Role, apply_config},
+    steps::seal::seal,
+    volume::folders::list_names,
+};
 use pgherd_backup::wal::missing_segments;
 use pgherd_core::{
     agent_api::{DataSource, InstanceStatus},
@@ -148,4 +153,24 @@ async fn a_former_primary_that_is_built_anew_archives_what_it_had() {
     let scene = lose_the_store().await;
     diverge(&scene).await;
     expect_everything(scene, DataSource::Instance).await;
+}
+
+#[test]
+fn wal_files_are_recycled_unless_a_segment_may_be_retained() {
+    let cluster = Cluster::alone();
+    let layout = cluster.layout("c-0");
+    fs::create_dir_all(&layout.pgdata).unwrap();
+    let recycles = || {
+        let role = Role::Primary { synchronous_standby_names: String::new(), admits_clients: true };
+        apply_config(&layout, &cluster.config, &role, "c-0").unwrap();
+        !fs::read_to_string(layout.pgdata.join("postgresql.conf")).unwrap().contains("wal_recycle")
+    };
+    assert!(recycles());
+    fs::create_dir(layout.kept_wal()).unwrap();
+    assert!(recycles(), "an agent was killed before it deleted the empty folder");
+    fs::write(layout.kept_wal().join("000000010000000000000002"), "").unwrap();
+    assert!(!recycles());
+    fs::remove_dir_all(layout.kept_wal()).unwrap();
+    fs::write(layout.kept_wal(), "").unwrap();
+    assert!(!recycles(), "the folder can't be listed");
 }

@@ -3,7 +3,7 @@
 //!
 //! Without the links they would be lost. A standby deletes old segments although they are marked as ready (`XLogArchiveCheckDone`),
 //! pg_rewind deletes what its source lacks, and a data directory that was moved aside is deleted once its successor streams.
-//! While the folder exists, the server runs with `wal_recycle = off`, so that it overwrites no linked file.
+//! While the folder has a file, the server runs with `wal_recycle = off`, so that it overwrites no linked file.
 
 use std::{
     fs, io,
