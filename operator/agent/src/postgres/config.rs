@@ -188,7 +188,7 @@ fn build_conf_input(
             _ => String::new(),
         },
         synchronous_standby_names: role.standby_names(),
-        // An agent that is killed can leave the folder empty. A folder that can't be read may hold links.
+        // An agent that is killed can leave the folder empty. An unreadable folder may still hold retained segments.
         keeps_files: !list_names(&layout.kept_wal()).is_ok_and(|names| names.is_empty()),
         parameters: with_wal_limits(config.parameters.clone(), observe_wal_room(layout), segment_bytes),
         segment_bytes,

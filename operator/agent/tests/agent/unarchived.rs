@@ -94,7 +94,7 @@ async fn expect_everything(mut scene: Scene, source: DataSource) {
     wait_for(&scene.first, "done", |status| status.archive.left_over == 0).await;
     let layout = &scene.first.agent.layout;
     assert_eq!(list_names(&layout.kept_wal()).unwrap(), Vec::<String>::new());
-    // The agent deletes the folder after its last segment, and may count in between.
+    // The agent deletes the last segment first and the folder afterwards. It can report zero between these two steps.
     wait_while("the empty folder is still there", async || layout.kept_wal().exists()).await;
 
     let status = scene.second.agent.board.status();

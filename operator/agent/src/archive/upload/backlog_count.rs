@@ -50,8 +50,8 @@ async fn show_count(agent: &Agent) {
     });
 }
 
-/// The number to report after a new count. A count that could not read every folder does not lower it, because the operator would take
-/// the lower number as proof for the rest of the term.
+/// Chooses the number of segments to report. If a folder could not be read, the number does not fall, because the operator takes a zero
+/// as proof that it may delete the volume.
 fn choose_count(reported: u64, (segments, is_complete): (u64, bool)) -> u64 {
     if is_complete { segments } else { segments.max(reported) }
 }
