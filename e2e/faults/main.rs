@@ -27,6 +27,7 @@ mod object_store;
 mod operator;
 mod operator_upgrade;
 mod pairs;
+mod phases;
 mod pods;
 mod power;
 mod processes;

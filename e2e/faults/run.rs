@@ -1,11 +1,6 @@
 //! The part that all faults have in common: a cluster under load, the fault, and then the invariants.
 
-use std::{
-    collections::BTreeSet,
-    os::unix::fs::PermissionsExt,
-    path::PathBuf,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeSet, os::unix::fs::PermissionsExt, path::PathBuf, time::Duration};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
@@ -33,6 +28,7 @@ use crate::{
     healing::{heal_everything, remove_cluster},
     mode::{Mode, NAMESPACE},
     object_store,
+    phases::Phases,
     registry::{Fault, Inject, Plan},
     report::{self, FaultResult, Verdict},
     scene::{Scene, claim},
@@ -103,17 +99,21 @@ async fn run_once(
     result: &mut FaultResult,
 ) {
     result.runs += 1;
-    let outcome = match begin(client, fault, mode, workload).await {
+    let mut phases = Phases::begin();
+    let outcome = match begin(client, fault, mode, workload, &mut phases).await {
         Ok((scene, rough, feed)) => {
             let injected = inject(&scene).await;
+            phases.end("fault");
             heal_everything().await;
             if let Some(backed) = &scene.backed {
                 drop(backed.proxy.heal().await);
             }
+            phases.end("healing");
             let finished = match rough.filter(|_| !fault.leaves_nothing()) {
                 Some(rough) => rough.finish(&scene.cluster).await,
                 None => Ok(()),
             };
+            phases.end("recovery");
             if let (Err(error), Ok(())) = (&injected, &finished)
                 && let Some(reason) = error.to_string().strip_prefix("skipped: ")
             {
@@ -121,7 +121,7 @@ async fn run_once(
                 result.add_note(reason);
                 return;
             }
-            let checked = check(&scene, mode, fault, feed, result).await;
+            let checked = check(&scene, mode, fault, feed, result, &mut phases).await;
             for note in scene.notes() {
                 result.add_note(&note);
             }
@@ -129,6 +129,7 @@ async fn run_once(
         }
         Err(error) => Err(format!("there was no cluster to begin with: {error}").into()),
     };
+    println!("   {phases}");
     if let Err(error) = outcome {
         result.verdict = Verdict::Fail;
         result.note = format!("{error}{}{}", if result.note.is_empty() { "" } else { "; " }, result.note);
@@ -148,6 +149,7 @@ async fn begin(
     fault: &Fault,
     mode: Mode,
     workload: Workload,
+    phases: &mut Phases,
 ) -> Result<(Scene, Option<RoughWorkload>, Option<Feed>)> {
     let cluster = Cluster::new(client, NAMESPACE, mode.cluster());
     for other in Mode::ALL.iter().filter(|other| other.cluster() != mode.cluster()) {
@@ -170,6 +172,7 @@ async fn begin(
     apply(NAMESPACE, &mode.manifest()).await?;
     operators::wait_available().await?;
     let before = cluster.wait_ready(mode.instances()).await?;
+    phases.end("cluster");
     let primary = cluster.primary().await?;
     let table = "DROP TABLE IF EXISTS ledger, lists, probe; \
                  CREATE TABLE probe (pod text, row bigint, at timestamptz DEFAULT clock_timestamp()); \
@@ -189,8 +192,10 @@ async fn begin(
         Ok(if asked { Polled::Done(()) } else { Polled::NotYet("it acknowledged nothing".to_string()) })
     })
     .await?;
+    phases.end("clients");
     // The slot can't be created once the rough transactions are open.
     let feed = if mode.has_consumer() { Some(Feed::start(&cluster, &writer).await?) } else { None };
+    phases.end("consumer");
     let scene = Scene::new(cluster, writer, probes, files.program, before, backed).await?;
     // A migration waits for the open transactions of its source, so it could not begin. A small disk has no room for their WAL.
     let is_rough = workload == Workload::Rough
@@ -203,6 +208,7 @@ async fn begin(
         None
     };
     scene.writer.reset_gap().await?;
+    phases.end("workload");
     Ok((scene, rough, feed))
 }
 
@@ -236,12 +242,20 @@ async fn provide_secrets(cluster: &Cluster) -> Result<PathBuf> {
 }
 
 /// The invariants, once the fault is over.
-async fn check(scene: &Scene, mode: Mode, fault: &Fault, feed: Option<Feed>, result: &mut FaultResult) -> Result<()> {
+async fn check(
+    scene: &Scene,
+    mode: Mode,
+    fault: &Fault,
+    feed: Option<Feed>,
+    result: &mut FaultResult,
+    phases: &mut Phases,
+) -> Result<()> {
     if fault.leaves_nothing() {
         return Ok(());
     }
     let instances = *scene.instances.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     let settled = settle(scene, instances).await;
+    phases.end("streaming");
     let ledger = scene.writer.ledger().await?;
     result.gap_ms.push(ledger.longest_gap_ms);
     if let Some(goal) = fault.goal_ms().filter(|goal| ledger.longest_gap_ms > *goal) {
@@ -273,12 +287,13 @@ async fn check(scene: &Scene, mode: Mode, fault: &Fault, feed: Option<Feed>, res
     }
     claim(overlap == 0 || fault.may_overlap(), || format!("two instances took writes at once for {overlap} ms"))?;
     check_promises(scene, mode.may_lose_commits() && !fault.must_lose_nothing(), &verified, &promised).await?;
+    phases.end("ledger");
     if let Some(feed) = feed {
         check_feed(scene, feed).await?;
     }
-    let begun = Instant::now();
+    phases.end("feed");
     wait_rest(&scene.cluster.client, NAMESPACE).await?;
-    println!("   at rest after {:.1} s", begun.elapsed().as_secs_f64());
+    phases.end("rest");
     Ok(())
 }
 
