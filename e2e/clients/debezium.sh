@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # debezium.sh : runs the real Debezium with its defaults through a backlog, two switchovers and a rolling restart, and fails if it misses
-# a row. Call it by with-cluster.sh. Debezium runs on a node of the embedded Kubernetes, as a program of that network.
+# a row. Call it by e2e/with/cluster.sh. Debezium runs on a node of the embedded Kubernetes, as a program of that network.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 

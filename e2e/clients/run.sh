@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # run.sh : connects real client libraries with a cluster, with what its connection Secret says: when it is new, with an odd password, and
-# after a failover. Call it by with-cluster.sh. The clients run on a node of the embedded Kubernetes, as a program of that network.
+# after a failover. Call it by e2e/with/cluster.sh. The clients run on a node of the embedded Kubernetes, as a program of that network.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 

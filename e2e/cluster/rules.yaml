@@ -1,4 +1,4 @@
-# Admission rules of the kind that Kyverno, Gatekeeper and AKS commonly enforce. e2e/test-on.sh applies them.
+# Admission rules of the kind that Kyverno, Gatekeeper and AKS commonly enforce. e2e/with/test-cluster.sh applies them.
 #
 # They judge only pgherd's own objects, and only in a namespace with the label pgherd.dev/rules:
 #   common   the rules that pgherd must meet with any manifest

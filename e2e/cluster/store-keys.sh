@@ -8,7 +8,7 @@ read_key() { kubectl --namespace minio get secret "$1" -o go-template="{{index .
 put_secret() { kubectl create secret generic "$@" --dry-run=client -o yaml | kubectl apply --namespace "$NAMESPACE" -f -; }
 
 kubectl --namespace minio get secret minio-root minio-tls >/dev/null || {
-  echo "error: the local MinIO is not there: run \`make store\`, and run this script in \`e2e/with-cluster.sh bash\`" >&2
+  echo "error: the local MinIO is not there: run \`make store\`, and run this script in \`e2e/with/cluster.sh bash\`" >&2
   exit 1
 }
 put_secret minio --from-file=accessKeyId=<(read_key minio-root user) --from-file=secretAccessKey=<(read_key minio-root password)

@@ -24,7 +24,7 @@ async fn main() -> Result<()> {
     if outcome.is_ok() {
         let namespace = steps::NAMESPACE;
         println!("\nLook around, in a shell with KUBECONFIG, kubectl, helm and mc:");
-        println!("  e2e/with-cluster.sh bash");
+        println!("  e2e/with/cluster.sh bash");
         for verb in ["status", "psql", "move", "backup"] {
             println!("  kubectl pgherd {verb} shop -n {namespace}");
         }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# servers.sh FOLDER LOGS : runs Redis, and Argo CD's repo server and controller, until one of them ends. with-argocd.sh starts this in a
+# servers.sh FOLDER LOGS : runs Redis, and Argo CD's repo server and controller, until one of them ends. e2e/with/argocd.sh starts this in a
 # network of its own, and puts `kubeconfig` and `api.sock` into FOLDER. The file `ready` appears there once the servers answer.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"

@@ -1,4 +1,4 @@
-//! Which Kubernetes this is, as `e2e/with-cluster.sh` says it in the environment. It asks no cluster.
+//! Which Kubernetes this is, as `e2e/with/cluster.sh` says it in the environment. It asks no cluster.
 
 use std::env;
 
@@ -7,11 +7,11 @@ use crate::Result;
 /// Refuses a `KUBECONFIG` that `make cluster-up` did not choose: it may be production.
 ///
 /// # Errors
-/// The program was not started by `e2e/with-cluster.sh`.
+/// The program was not started by `e2e/with/cluster.sh`.
 pub fn require_chosen() -> Result<()> {
     match env::var_os("PGHERD_ENGINE") {
         Some(_) => Ok(()),
-        None => Err("this changes the cluster of KUBECONFIG: run it by make, or by e2e/with-cluster.sh".into()),
+        None => Err("this changes the cluster of KUBECONFIG: run it by make, or by e2e/with/cluster.sh".into()),
     }
 }
 

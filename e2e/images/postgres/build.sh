@@ -5,7 +5,7 @@
 # Writes $PGHERD_CACHE/images/postgres-MAJOR.tar, localhost/pgherd-postgres:MAJOR.
 set -euo pipefail
 FOLDER=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-. "$FOLDER/../../conda-lib.sh"
+. "$FOLDER/../../cluster/conda-lib.sh"
 . "$HERE/image-lib.sh"
 
 MAJOR=${1:-17}

@@ -56,7 +56,7 @@ impl S3Server {
         let child = command.stdout(log.try_clone().unwrap()).stderr(log).spawn();
         let program = command.get_program().display();
         self.children
-            .push(child.unwrap_or_else(|error| panic!("{program}: {error}. Run the tests through e2e/with-store.sh")));
+            .push(child.unwrap_or_else(|error| panic!("{program}: {error}. Run the tests through e2e/with/store.sh")));
         let deadline = Instant::now() + START_TIMEOUT;
         while ports.iter().any(|port| TcpStream::connect(("127.0.0.1", *port)).is_err()) {
             assert!(Instant::now() < deadline, "{program} does not listen: {}", fs::read_to_string(&self.log).unwrap());

@@ -38,7 +38,7 @@ pub(crate) struct Pair {
 }
 
 impl Pair {
-    /// By the `age-keygen` that users have (Debian's package `age`; e2e/deps.sh installs it).
+    /// By the `age-keygen` that users have (Debian's package `age`; e2e/run/deps.sh installs it).
     pub(crate) fn make(folder: &Path, name: &str) -> Self {
         let file = folder.join(name);
         run(Command::new("age-keygen").arg("-o").arg(&file));

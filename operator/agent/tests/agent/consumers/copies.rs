@@ -11,12 +11,12 @@ use crate::support::{
 
 const HAS_USABLE_COPY: &str = "SELECT count(*) = 1 FROM pg_replication_slots WHERE synced AND NOT temporary";
 
-/// `e2e/with-postgres-17.sh` names the programs, and the agent finds them by the path.
+/// `e2e/with/postgres-17.sh` names the programs, and the agent finds them by the path.
 fn ran_with_postgres_17() -> bool {
     if again::is_second_run() {
         return false;
     }
-    let programs = std::env::var("PGHERD_PG_BIN").expect("run this test with e2e/with-postgres-17.sh");
+    let programs = std::env::var("PGHERD_PG_BIN").expect("run this test with e2e/with/postgres-17.sh");
     again::run_with(&[("PATH", format!("{programs}:{}", std::env::var("PATH").unwrap()))]);
     true
 }

@@ -2,7 +2,7 @@
 # picture.sh [FILE.gif] : records the demo's failover for the README, by default into docs/failover.gif. It needs the local Kubernetes as
 # `make demo` leaves it, and an idle machine. It cuts a node off, and plays back in real time what the plugin and the writer said.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 
 OUT=$(realpath -m "${1:-$CHECKOUT/docs/failover.gif}")
 NAMESPACE=e2e-picture

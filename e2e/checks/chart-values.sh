@@ -2,7 +2,7 @@
 # chart-values.sh : the chart postgres-cluster refuses mistakes that Helm 3 would turn into a weaker cluster, and accepts valid values.
 # In the chart pgherd, an empty key gives the default. It needs only Helm.
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 STORE='objectStore: {endpoint: "https://s3.example.com", bucket: backups}'
 FAILURES=0

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# with-postgres-17.sh COMMAND... : runs tests outside Kubernetes with the PostgreSQL of the tests' image, unless PGHERD_PG_BIN names
+# postgres-17.sh COMMAND... : runs tests outside Kubernetes with the PostgreSQL of the tests' image, unless PGHERD_PG_BIN names
 # one. The distribution's may be too old for incremental backups.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 . "$HERE/image-lib.sh"
 
 IMAGE=$IMAGES/postgres-17.tar

@@ -1,4 +1,4 @@
-# Tests of the chart's alerts, run by e2e/alerts.sh: each one is silent while all is well, and fires when it is not.
+# Tests of the chart's alerts, run by e2e/checks/alerts.sh: each one is silent while all is well, and fires when it is not.
 rule_files: [alerts.rules.yaml]
 evaluation_interval: 1m
 

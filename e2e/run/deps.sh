@@ -11,7 +11,7 @@ if [ "$(uname -s)" != Linux ] || ! command -v apt-get >/dev/null; then
   printf 'error: this command works only on Debian and Ubuntu.\n%s\n' "$OTHER_WAY" >&2
   exit 1
 fi
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 
 PACKAGES=(gcc libc6-dev make binutils pkg-config ca-certificates curl git jq openssl)
 PROBLEMS=()

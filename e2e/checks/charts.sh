@@ -2,10 +2,10 @@
 # charts.sh : lints the charts, renders them in their modes, and asks the API server of KUBECONFIG about every object (as
 # a dry run; nothing is made).
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 helm lint --strict --quiet charts/pgherd charts/postgres-cluster
-e2e/chart-values.sh
+e2e/checks/chart-values.sh
 
 OUT=$(mktemp -d)
 trap 'rm -rf "$OUT"' EXIT

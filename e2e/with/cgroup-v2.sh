@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# with-cgroup-v2.sh COMMAND... : runs a command while the cluster has a node with cgroup v2. If this machine has version 1, that is a fourth,
+# cgroup-v2.sh COMMAND... : runs a command while the cluster has a node with cgroup v2. If this machine has version 1, that is a fourth,
 # tainted node in QEMU, and PGHERD_E2E_NODE names it. Emulation is about ten times slower, so nothing else should run meanwhile.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 . "$HERE/image-lib.sh"
 . "$HERE/proc.sh"
 . "$HERE/network.sh"

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# with-own-cluster.sh NUMBER COMMAND... : runs a command that sees an embedded cluster of its own, and takes that cluster down afterwards.
+# own-cluster.sh NUMBER COMMAND... : runs a command that sees an embedded cluster of its own, and takes that cluster down afterwards.
 # Commands with different numbers can run at the same time. The command starts its cluster as usual, for example with `make cluster-up`.
 # It needs root and cgroup v1.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 . "$HERE/proc.sh"
 
 # Prints the folder of this process's cgroup in each hierarchy.
@@ -64,7 +64,7 @@ if [ "${1:-}" = --inside ] && [ $$ = 1 ]; then
   run_inside "${@:2}"
   exit
 fi
-[[ $# -ge 2 && $1 = [1-9] ]] || die "usage: with-own-cluster.sh NUMBER COMMAND..., with a number from 1 to 9"
+[[ $# -ge 2 && $1 = [1-9] ]] || die "usage: own-cluster.sh NUMBER COMMAND..., with a number from 1 to 9"
 need_root
 ! cgroup_v2 || die "several clusters need cgroup v1, and this machine has cgroup v2"
 mkdir -p "$CACHE"

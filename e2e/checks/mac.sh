@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs clippy on the product and its tests for a Mac with Apple's processors. zig compiles the C of the dependencies. Nothing is linked.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 
 TRIPLE=aarch64-apple-darwin
 TOOLS=$CACHE/tools/mac-1.96

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# with-arm64.sh COMMAND... : cross-compiles pgherd for arm64, and runs a command that finds it in PGHERD_ARM64, and QEMU on PATH.
+# arm64.sh COMMAND... : cross-compiles pgherd for arm64, and runs a command that finds it in PGHERD_ARM64, and QEMU on PATH.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 
 TRIPLE=aarch64-unknown-linux-gnu
 command -v aarch64-linux-gnu-gcc >/dev/null || need_packages gcc-aarch64-linux-gnu libc6-dev-arm64-cross

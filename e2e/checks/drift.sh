@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # drift.sh CRDGEN : fails if a generated file is not what its source says.
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 fail() {
   printf 'error: %s\n' "$*" >&2

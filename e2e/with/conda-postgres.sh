@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# with-conda-postgres.sh MAJOR COMMAND... : runs tests outside Kubernetes with that version of PostgreSQL from conda-forge.
+# conda-postgres.sh MAJOR COMMAND... : runs tests outside Kubernetes with that version of PostgreSQL from conda-forge.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/conda-lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/conda-lib.sh"
 
 # The agent looks on PATH, and the tests of backups read the variable.
 use_server postgresql "$1"

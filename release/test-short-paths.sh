@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# publish-short-paths.sh PROGRAM : publishes any static program as pgherd to a registry that, like Docker Hub, answers 401 to a repository
+# test-short-paths.sh PROGRAM : publishes any static program as pgherd to a registry that, like Docker Hub, answers 401 to a repository
 # with more than two path segments. It needs no cluster.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../e2e/cluster/lib.sh"
 
 PORT=${PGHERD_REGISTRY_PORT:-5444}
 TMP=$(mktemp -d)

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# publish.sh PGHERD PLUGIN : publishes these programs to $REGISTRY, and installs from there as a user does, outside the checkout. A
+# test-publish.sh PGHERD PLUGIN : publishes these programs to $REGISTRY, and installs from there as a user does, outside the checkout. A
 # database must become Ready, be backed up and fail over. It replaces the operator, and uninstalls it at the end.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../e2e/cluster/lib.sh"
 
 NAMESPACE=e2e-publish
 TMP=$(mktemp -d)

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Servers from conda-forge for the tests without Kubernetes. Sourced.
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 # Root runs some tests as the user postgres, which can't enter root's home.
 if [ "$EUID" = 0 ]; then SERVERS=/var/cache/pgherd; else SERVERS=$CACHE; fi

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# with-store.sh STORE COMMAND... : installs an object store, and runs tests outside Kubernetes on it instead of MinIO.
+# store.sh STORE COMMAND... : installs an object store, and runs tests outside Kubernetes on it instead of MinIO.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/conda-lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/conda-lib.sh"
 
 case ${1:-} in
   versitygw) "$HERE/build.sh" versitygw ;;

@@ -2,7 +2,7 @@
 # make-samples.sh EARLIER OUT : has an earlier version make backups on the local Kubernetes, and stores them in the folder OUT.
 # images/pgherd/earlier.sh makes the folder EARLIER. operator/tests/streams/released.rs describes the samples, and restores them.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 
 [ $# = 2 ] || die "usage: make-samples.sh EARLIER OUT"
 EARLIER=$1

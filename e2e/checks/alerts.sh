@@ -2,7 +2,7 @@
 # alerts.sh : checks the chart's alerts and dashboard: the alerts by promtool, and that every metric that either of them asks for is one
 # that pgherd has.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 cd "$HERE/../.."
 
 OUT=$(mktemp -d)
@@ -10,7 +10,7 @@ trap 'rm -rf "$OUT"' EXIT
 
 need_unpacked promtool prometheus
 cp charts/pgherd/files/alerts.yaml "$OUT/alerts.rules.yaml"
-cp e2e/alerts.yaml "$OUT/test.yaml"
+cp e2e/checks/alerts.yaml "$OUT/test.yaml"
 promtool check rules "$OUT/alerts.rules.yaml"
 promtool test rules "$OUT/test.yaml"
 

@@ -2,7 +2,7 @@
 # beside.sh COMMAND... -- COMMAND... : runs two commands at the same time. If one fails, it stops the other, and repeats the last lines
 # of the one that failed, because the other's output may have buried them.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 
 # The commands that still run, and the files with their output, by process id.
 declare -A RUNNING=() OUTPUT=()

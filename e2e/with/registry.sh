@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# with-registry.sh COMMAND... : runs a command beside an empty registry with TLS, which this machine and the embedded nodes reach as
+# registry.sh COMMAND... : runs a command beside an empty registry with TLS, which this machine and the embedded nodes reach as
 # $REGISTRY and trust.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 . "$HERE/pki.sh"
 
 PORT=${PGHERD_REGISTRY_PORT:-5443}

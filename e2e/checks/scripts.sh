@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# test-scripts.sh [TEST...] : tests the scripts behind `make demo`, `make test-long` and a release, with stand-ins for the programs that they call.
+# scripts.sh [TEST...] : tests the scripts behind `make demo`, `make test-long` and a release, with stand-ins for the programs that they call.
 # It compiles nothing, installs nothing, and needs no cluster.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 unset MAKEFLAGS MAKELEVEL PGHERD_ENGINE
 
 # stand_in PROGRAM SCRIPT : replaces a program for the rest of the test.
@@ -52,14 +52,14 @@ test_the_demo_needs_no_root_with_kind() {
   stand_in dpkg-query 'echo install ok installed'
   stand_in docker 'exit 0'
   stand_in kind 'exit 0'
-  exits_with 0 "$CHECKOUT/e2e/deps.sh" demo
+  exits_with 0 "$CHECKOUT/e2e/run/deps.sh" demo
 }
 
 test_the_demo_refuses_a_container_without_privileges() {
   pretend_bare_laptop
   stand_in id 'echo 0'
   stand_in unshare 'exit 1'
-  exits_with 1 "$CHECKOUT/e2e/deps.sh" demo
+  exits_with 1 "$CHECKOUT/e2e/run/deps.sh" demo
   said 'needs network namespaces'
 }
 
@@ -75,22 +75,22 @@ test_a_failed_step_stops_the_other_and_its_error_comes_last() {
   stand_in broken 'await_start; echo the cause >&2; exit 7'
   for steps in 'broken -- endless' 'endless -- broken'; do
     # shellcheck disable=SC2086 # These are three arguments.
-    exits_with 7 "$CHECKOUT/e2e/beside.sh" $steps
+    exits_with 7 "$CHECKOUT/e2e/run/beside.sh" $steps
     [ "$(tail -n 1 said)" = 'the cause' ] || die "the error is not the last line of: $(cat said)"
     exits_with 0 flock lock true
   done
 }
 
 test_a_step_that_passes_does_not_hide_the_result_of_the_other() {
-  exits_with 0 "$CHECKOUT/e2e/beside.sh" echo one -- echo two
+  exits_with 0 "$CHECKOUT/e2e/run/beside.sh" echo one -- echo two
   said one
   said two
-  exits_with 1 "$CHECKOUT/e2e/beside.sh" true -- false
+  exits_with 1 "$CHECKOUT/e2e/run/beside.sh" true -- false
 }
 
 test_a_signal_stops_the_parallel_steps() {
   add_endless_step
-  exits_with 143 bash -c '"$1" endless -- true & await_start; kill $!; wait $!' - "$CHECKOUT/e2e/beside.sh"
+  exits_with 143 bash -c '"$1" endless -- true & await_start; kill $!; wait $!' - "$CHECKOUT/e2e/run/beside.sh"
   exits_with 0 flock lock true
 }
 
@@ -98,7 +98,7 @@ write_parts() {
   cat >Makefile <<MAKEFILE
 long-good: ; @true
 long-tests: ; @printf '   PASS [ 0.1s] noise\n   FAIL [ 0.2s] a::first\n    more noise\n TIMEOUT [ 600.0s] b::second\n'; false
-long-step: ; @"$CHECKOUT/e2e/step.sh" "an image" false
+long-step: ; @"$CHECKOUT/e2e/run/step.sh" "an image" false
 long-faults: ; @printf '  1 rollout 0 Pass: noise\n  2 node-cut 0 Fail: a row is lost\n'; false
 long-skips: ; @echo 'skipped: no such cluster'
 long-interrupted: ; @kill -TERM 0

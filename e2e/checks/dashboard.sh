@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # dashboard.sh : asks every question of the chart's dashboard and of its alerts of a real Prometheus that scrapes a real cluster. One
-# that finds nothing would be an empty panel. Call it by with-cluster.sh.
+# that finds nothing would be an empty panel. Call it by e2e/with/cluster.sh.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/cluster/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 
 NAMESPACE=dashboard
 CHART=$HERE/../../charts/pgherd

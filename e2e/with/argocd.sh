@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# with-argocd.sh COMMAND... : runs a command while Argo CD, with the health checks of examples/argocd, serves the cluster of KUBECONFIG.
+# argocd.sh COMMAND... : runs a command while Argo CD, with the health checks of examples/argocd, serves the cluster of KUBECONFIG.
 # Applications go into the namespace argocd, and name their repository as file:///PATH. The logs are in target/e2e-logs/argocd.
 set -euo pipefail
-. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/../gitops/lib.sh"
 
 GITOPS=$CHECKOUT/e2e/gitops
 LOGS=$CHECKOUT/target/e2e-logs/argocd
