@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# scripts.sh [TEST...] : tests the scripts behind `make demo`, `make test-long` and a release, with stand-ins for the programs that they call.
+# scripts.sh [TEST...] : tests the scripts behind `make demo` and a release, with stand-ins for the programs that they call.
 # It compiles nothing, installs nothing, and needs no cluster.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
@@ -92,50 +92,6 @@ test_a_signal_stops_the_parallel_steps() {
   add_endless_step
   exits_with 143 bash -c '"$1" endless -- true & await_start; kill $!; wait $!' - "$CHECKOUT/e2e/run/beside.sh"
   exits_with 0 flock lock true
-}
-
-write_parts() {
-  cat >Makefile <<MAKEFILE
-long-good: ; @true
-long-tests: ; @printf '   PASS [ 0.1s] noise\n   FAIL [ 0.2s] a::first\n    more noise\n TIMEOUT [ 600.0s] b::second\n'; false
-long-step: ; @"$CHECKOUT/e2e/run/step.sh" "an image" false
-long-faults: ; @printf '  1 rollout 0 Pass: noise\n  2 node-cut 0 Fail: a row is lost\n'; false
-long-skips: ; @echo 'skipped: no such cluster'
-long-interrupted: ; @kill -TERM 0
-MAKEFILE
-}
-
-test_the_long_tests_go_on_after_a_failure_and_list_all_failures() {
-  write_parts
-  exits_with 1 "$CHECKOUT/e2e/test-long.sh" logs tests step faults skips good
-  sed -i '1,/^part  *minutes/d' said
-  said '^tests +[0-9]+\.[0-9]  FAILED$'
-  said '^good +[0-9]+\.[0-9]  passed$'
-  said '^skips .* skipped'
-  said 'a::first'
-  said 'b::second'
-  said 'node-cut'
-  said 'an image: FAILED'
-  said 'PARTS="tests step faults"'
-  did_not_say noise
-}
-
-test_interrupted_long_tests_start_no_further_part() {
-  write_parts
-  exits_with 130 setsid --wait "$CHECKOUT/e2e/test-long.sh" logs good interrupted step
-  said '^good .* passed'
-  did_not_say 'an image'
-}
-
-test_a_part_of_the_long_tests_runs_alone() {
-  local make
-  make=$(type -P make)
-  stand_in make 'echo "ran $*"'
-  exits_with 0 "$make" -C "$CHECKOUT" test-long PARTS=model
-  [ "$(grep '^ran ' said)" = 'ran long-model' ] || die "expected only the model in: $(cat said)"
-  exits_with 2 "$make" -C "$CHECKOUT" test-long PARTS="model modle"
-  said 'modle.*Choose from: .*model'
-  did_not_say '^ran '
 }
 
 test_a_release_needs_the_tag_of_its_version() {

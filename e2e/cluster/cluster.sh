@@ -38,6 +38,7 @@ kind_up() {
   "$HERE/build.sh" --tools-only
   mkdir -p "$STATE"
   if ! kind get clusters 2>/dev/null | grep -qx pgherd; then
+    rm -f "$STATE"/loaded-*
     kind create cluster --name pgherd --kubeconfig "$STATE/admin.kubeconfig" --wait 180s --config - <<C
 kind: Cluster
 apiVersion: kind.x-k8s.io/v1alpha4

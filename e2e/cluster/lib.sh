@@ -33,6 +33,11 @@ die() {
   printf 'error: %s\n' "$*" >&2
   exit 1
 }
+# skip REASON : ends a test that can't run here. The runner of the tests knows this exit code.
+skip() {
+  printf 'skipped: %s\n' "$*"
+  exit 77
+}
 need_root() { [ "$(id -u)" = 0 ] || die "${0##*/} must run as root (it makes network namespaces, mounts and cgroups)"; }
 is_api_port_free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$API_PORT") 2>/dev/null; }
 

@@ -35,6 +35,15 @@ load_embedded() { # ARCHIVE
   log "loaded $name into ${missing[*]} in $((SECONDS - start))s"
 }
 
+load_kind() { # ARCHIVE
+  local mark id
+  mark=$STATE/loaded-${1##*/}
+  id=$(identity "$1")
+  [ "$(cat "$mark" 2>/dev/null)" != "$id" ] || return 0
+  kind load image-archive "$1" --name pgherd
+  echo "$id" >"$mark"
+}
+
 push() { # ARCHIVE
   local name
   name=$(tar -xOf "$1" --occurrence=1 manifest.json | jq -r '.[0].RepoTags[0]')
@@ -52,7 +61,7 @@ for archive in "$@"; do
   [ -s "$archive" ] || die "no such archive: $archive"
   case $(engine) in
     embedded) load_embedded "$archive" ;;
-    kind) kind load image-archive "$archive" --name pgherd ;;
+    kind) load_kind "$archive" ;;
     external) push "$archive" ;;
   esac
 done

@@ -14,6 +14,7 @@ use pgherd_e2e::{
 };
 
 use crate::{
+    fault::Skipped,
     mode::{Mode, NAMESPACE},
     network::{From, addresses},
     object_store::{count_waiting, end_segment, wait_archived},
@@ -154,7 +155,7 @@ pub(crate) async fn old_primary_archives(scene: &Scene) -> Result<()> {
         scene.cluster.wait_ready(3).await?;
         wait_archived(&scene.cluster).await?;
     }
-    Err(format!("skipped: in {TRIES} tries no isolated primary archived anything before it was fenced").into())
+    Err(Skipped(format!("in {TRIES} tries no isolated primary archived anything before it was fenced")).into())
 }
 
 /// False when the isolated primary was fenced before it had archived anything.

@@ -13,6 +13,8 @@ mod control_plane;
 mod cuts;
 mod departures;
 mod disk;
+mod events;
+mod fault;
 mod former_primary;
 mod full_archive;
 mod hangs;
@@ -44,7 +46,6 @@ mod slow_node;
 mod slowness;
 mod standbys;
 mod succession;
-mod suites;
 mod upgrades;
 mod volumes;
 
@@ -53,15 +54,19 @@ use std::path::PathBuf;
 use clap::Parser;
 use pgherd_e2e::Result;
 
-use crate::{run::Workload, suites::Suite};
+use crate::{
+    events::Events,
+    fault::{Group, Property},
+    run::Workload,
+};
 
 #[derive(Parser)]
 struct Cli {
-    /// Only faults of these names or numbers, in this order. Any other word chooses the names that begin with it. `pairs` alone: drawn changes and faults. `cuts` alone: drawn power cuts.
+    /// Only faults of these names or numbers, in this order. Any other word chooses the names that begin with it. `pairs` alone: drawn changes and faults. `cuts` alone: drawn power cuts. `pairs-7` and `cuts-7`: one seed of them.
     only: Vec<String>,
-    /// Only the faults of this suite.
+    /// Only the faults of this group.
     #[arg(long)]
-    suite: Option<Suite>,
+    group: Option<Group>,
     /// Only a short selection.
     #[arg(long)]
     short: bool,
@@ -71,6 +76,12 @@ struct Cli {
     /// List all faults and end.
     #[arg(long)]
     list: bool,
+    /// Print only the names of the faults or seeds that would run, and end.
+    #[arg(long, conflicts_with = "list")]
+    units: bool,
+    /// Append a line of JSON to this file when each fault or seed starts and ends.
+    #[arg(long)]
+    results: Option<PathBuf>,
     /// How often each fault is injected; of `pairs` and `cuts`, how many seeds.
     #[arg(long, default_value_t = 1)]
     runs: u32,
@@ -82,34 +93,52 @@ struct Cli {
     upgrade_from: Option<PathBuf>,
 }
 
+impl Cli {
+    /// The seeds that the words choose, if all of them are about `pairs` or about `cuts`.
+    fn choose_seeds(&self, kind: &str) -> Option<Vec<u64>> {
+        if self.only == [kind] {
+            return Some((u64::from(self.first)..).take(self.runs as usize).collect());
+        }
+        let seeds = self.only.iter().map(|word| word.strip_prefix(kind)?.strip_prefix('-')?.parse().ok());
+        seeds.collect::<Option<Vec<_>>>().filter(|seeds| !seeds.is_empty())
+    }
+}
+
 #[tokio::main]
 async fn main() -> Result<()> {
     let cli = Cli::parse();
+    let events = Events(cli.results.clone());
     if let Some(earlier) = &cli.upgrade_from {
         return operator_upgrade::run_from(earlier).await;
     }
-    let seeds = u64::from(cli.first)..u64::from(cli.first) + u64::from(cli.runs);
-    if cli.only == ["cuts"] {
-        if cli.list {
-            cuts::print_draws(seeds);
-            return Ok(());
+    if let Some(seeds) = cli.choose_seeds("cuts") {
+        match (cli.list, cli.units) {
+            (true, _) => cuts::print_draws(&seeds),
+            (_, true) => seeds.iter().for_each(|seed| println!("{}", cuts::name_seed(*seed))),
+            _ => cuts::run_all(&seeds, &events).await?,
         }
-        return cuts::run_all(seeds).await;
+        return Ok(());
     }
-    if cli.only == ["pairs"] {
-        if cli.list {
-            pairs::print_draws(seeds);
-            return Ok(());
+    if let Some(seeds) = cli.choose_seeds("pairs") {
+        match (cli.list, cli.units) {
+            (true, _) => pairs::print_draws(&seeds),
+            (_, true) => seeds.iter().for_each(|seed| println!("{}", pairs::name_seed(*seed))),
+            _ => pairs::run_all(&seeds, &events).await?,
         }
-        return pairs::run_all(seeds).await;
+        return Ok(());
     }
     let mut all = registry::all();
-    all.retain(|fault| cli.suite.is_none_or(|suite| suite.has(fault)));
+    all.retain(|fault| {
+        cli.group.is_none_or(|group| fault.group == group) && (!cli.short || fault.has(Property::Short))
+    });
     if cli.list {
         print!("{}", report::render_list(&all));
         return Ok(());
     }
-    all.retain(|fault| !cli.short || fault.is_short());
-    let chosen = registry::choose(&all, &cli.only)?;
-    run::run_all(&chosen, cli.runs, cli.workload).await
+    let chosen = fault::choose(&all, &cli.only)?;
+    if cli.units {
+        chosen.iter().filter(|fault| fault.mode().is_some()).for_each(|fault| println!("{}", fault.name));
+        return Ok(());
+    }
+    run::run_all(&chosen, cli.runs, cli.workload, &events).await
 }

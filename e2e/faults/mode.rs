@@ -8,7 +8,7 @@ use crate::disk::{EXT4, XFS};
 pub(crate) const NAMESPACE: &str = "faults";
 
 /// The cluster that a fault needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Mode {
     /// A commit waits for one of two replicas.
     Required,

@@ -9,7 +9,10 @@ use std::{
 use pgherd_e2e::{Result, kubectl::root};
 use serde::{Deserialize, Serialize};
 
-use crate::registry::{self, Fault, Plan};
+use crate::{
+    fault::{Fault, Plan, Property},
+    registry,
+};
 
 /// How a fault ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +22,7 @@ pub(crate) enum Verdict {
     Pass,
     /// Something did not hold; the note says what.
     Fail,
-    /// This version does not have what is to be tested.
+    /// Nothing has failed, but the situation that is to be tested did not come about.
     Skipped,
     /// This machine or this version can't be made to have it; the note says why.
     NotInjected,
@@ -65,6 +68,14 @@ impl FaultResult {
             verdict,
             note,
         }
+    }
+
+    /// The failure of an earlier run stays.
+    pub(crate) fn note_skipped(&mut self, reason: &str) {
+        if self.verdict == Verdict::Pass {
+            self.verdict = Verdict::Skipped;
+        }
+        self.add_note(reason);
     }
 
     /// Adds to the note; failures come first.
@@ -127,7 +138,7 @@ pub(crate) fn render_list(all: &[Fault]) -> String {
     let mut text = String::new();
     for fault in all {
         let plan = match &fault.plan {
-            Plan::Inject { mode, short, .. } => format!("{mode:?}{}", if *short { ", short" } else { "" }),
+            Plan::Inject { mode, .. } => format!("{mode:?}{}", if fault.has(Property::Short) { ", short" } else { "" }),
             Plan::NotInjected(reason) => format!("not injected: {reason}"),
         };
         let _ = writeln!(text, "{:>3} {:26} {} ({plan})", fault.number, fault.name, fault.title);

@@ -25,11 +25,12 @@ use pgherd_e2e::{
 
 use crate::{
     disk,
+    events::Events,
+    fault::{Fault, Inject, Plan, Property, Skipped},
     healing::{heal_everything, remove_cluster},
     mode::{Mode, NAMESPACE},
     object_store,
     phases::Phases,
-    registry::{Fault, Inject, Plan},
     report::{self, FaultResult, Verdict},
     scene::{Scene, claim},
     shortages,
@@ -60,7 +61,7 @@ pub(crate) async fn prepare() -> Result<()> {
 }
 
 /// Runs the faults one after the other. A fault that fails does not keep the others from being tried.
-pub(crate) async fn run_all(chosen: &[&Fault], runs: u32, workload: Workload) -> Result<()> {
+pub(crate) async fn run_all(chosen: &[&Fault], runs: u32, workload: Workload, events: &Events) -> Result<()> {
     let client = cluster::connect().await?;
     if chosen.iter().any(|fault| matches!(fault.plan, Plan::Inject { .. })) {
         prepare().await?;
@@ -71,10 +72,12 @@ pub(crate) async fn run_all(chosen: &[&Fault], runs: u32, workload: Workload) ->
         let mut result = FaultResult::new(fault);
         if let Plan::Inject { mode, inject, .. } = &fault.plan {
             println!("\n== {} {}: {} (mode {mode:?})", fault.number, fault.name, fault.title);
+            events.start(fault.name)?;
             for _ in 0..runs {
                 run_once(&client, fault, *mode, workload, *inject, &mut result).await;
             }
             println!("   {:?}, {}", result.verdict, result.note);
+            events.end(fault.name, result.verdict, &result.note)?;
         }
         results.push(result);
         report::keep(&results)?;
@@ -102,25 +105,24 @@ async fn run_once(
     let mut phases = Phases::begin();
     let outcome = match begin(client, fault, mode, workload, &mut phases).await {
         Ok((scene, rough, feed)) => {
-            let injected = inject(&scene).await;
+            let injected = match inject(&scene).await {
+                Err(error) if error.is::<Skipped>() => {
+                    result.note_skipped(&error.to_string());
+                    Ok(())
+                }
+                other => other,
+            };
             phases.end("fault");
             heal_everything().await;
             if let Some(backed) = &scene.backed {
                 drop(backed.proxy.heal().await);
             }
             phases.end("healing");
-            let finished = match rough.filter(|_| !fault.leaves_nothing()) {
+            let finished = match rough.filter(|_| !fault.has(Property::LeavesNothing)) {
                 Some(rough) => rough.finish(&scene.cluster).await,
                 None => Ok(()),
             };
             phases.end("recovery");
-            if let (Err(error), Ok(())) = (&injected, &finished)
-                && let Some(reason) = error.to_string().strip_prefix("skipped: ")
-            {
-                result.verdict = Verdict::Skipped;
-                result.add_note(reason);
-                return;
-            }
             let checked = check(&scene, mode, fault, feed, result, &mut phases).await;
             for note in scene.notes() {
                 result.add_note(&note);
@@ -201,7 +203,7 @@ async fn begin(
     let is_rough = workload == Workload::Rough
         && !matches!(mode, Mode::Logical | Mode::SmallDisks | Mode::SmallDisksAlone | Mode::SingleDisk);
     // pg_upgrade refuses data with a prepared transaction.
-    let has_prepared = mode != Mode::Former && !fault.rebuilds_all_replicas();
+    let has_prepared = mode != Mode::Former && !fault.has(Property::RebuildsAllReplicas);
     let rough = if is_rough {
         Some(RoughWorkload::start(NAMESPACE, &primary, &scene.replicas(), has_prepared).await?)
     } else {
@@ -250,7 +252,7 @@ async fn check(
     result: &mut FaultResult,
     phases: &mut Phases,
 ) -> Result<()> {
-    if fault.leaves_nothing() {
+    if fault.has(Property::LeavesNothing) {
         return Ok(());
     }
     let instances = *scene.instances.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -282,11 +284,14 @@ async fn check(
     settled?;
     if ledger.refused_logins > 0 {
         let refusals = format!("{} connections failed with an error of class 28", ledger.refused_logins);
-        claim(!fault.is_planned_change(), || refusals.clone())?;
+        claim(!fault.has(Property::PlannedChange), || refusals.clone())?;
         scene.note(refusals);
     }
-    claim(overlap == 0 || fault.may_overlap(), || format!("two instances took writes at once for {overlap} ms"))?;
-    check_promises(scene, mode.may_lose_commits() && !fault.must_lose_nothing(), &verified, &promised).await?;
+    claim(overlap == 0 || fault.has(Property::MayOverlap), || {
+        format!("two instances took writes at once for {overlap} ms")
+    })?;
+    check_promises(scene, mode.may_lose_commits() && !fault.has(Property::MustLoseNothing), &verified, &promised)
+        .await?;
     phases.end("ledger");
     if let Some(feed) = feed {
         check_feed(scene, feed).await?;

@@ -21,7 +21,6 @@ impl Report {
         self.checks.iter().all(|(_, problems)| problems.is_empty())
     }
 
-    /// The summary of `make test-long` repeats the lines that begin with `seed N FAILED`.
     pub(crate) fn render(&self, seed: u64) -> String {
         let mut text = format!("\n{}\n", self.tables.join("\n"));
         for (check, problems) in &self.checks {

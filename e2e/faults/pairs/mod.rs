@@ -11,50 +11,52 @@ mod outcome;
 mod steps;
 mod trial;
 
-use std::{ops::Range, time::Instant};
+use std::time::Instant;
 
 use futures::{StreamExt, stream};
 use kube::Client;
 use pgherd_e2e::{Result, cluster, kubectl::kubectl, namespace, store};
 
 use self::{draw::Draw, trial::Trial};
-use crate::{run, scene::claim, shortages};
+use crate::{events::Events, run, scene::claim, shortages};
 
 /// Seeds that run side by side, each in its own namespace. Only a killed operator reaches the others.
 const TOGETHER: usize = 3;
 
-pub(crate) fn print_draws(seeds: Range<u64>) {
-    for seed in seeds {
+pub(crate) fn print_draws(seeds: &[u64]) {
+    for &seed in seeds {
         println!("seed {seed}: {}", Draw::new(seed));
     }
 }
 
 /// A seed that fails does not keep the others from being tried.
-pub(crate) async fn run_all(seeds: Range<u64>) -> Result<()> {
+pub(crate) async fn run_all(seeds: &[u64], events: &Events) -> Result<()> {
     let client = cluster::connect().await?;
     run::prepare().await?;
     shortages::provide_class().await?;
-    let runs = stream::iter(seeds.clone()).map(async |seed| (seed, run_seed(&client, seed).await));
+    let runs =
+        stream::iter(seeds).map(async |&seed| (seed, events.report(&name_seed(seed), run_seed(&client, seed)).await));
     let results: Vec<_> = runs.buffer_unordered(TOGETHER).collect().await;
     let failed: Vec<_> =
         results.into_iter().filter_map(|(seed, result)| Some(format!("seed {seed}: {}", result.err()?))).collect();
     for failure in &failed {
         println!("{failure}");
     }
-    for seed in seeds {
-        namespace::remove(&namespace_of(seed)).await?;
-        store::forget(&format!("{}/", namespace_of(seed))).await?;
+    for &seed in seeds {
+        namespace::remove(&name_seed(seed)).await?;
+        store::forget(&format!("{}/", name_seed(seed))).await?;
     }
     shortages::forget_class().await?;
     claim(failed.is_empty(), || format!("{} seeds failed; to repeat one: make faults T=pairs FIRST=seed", failed.len()))
 }
 
-fn namespace_of(seed: u64) -> String {
+/// The name of a seed's namespace, and of its unit in the release check.
+pub(crate) fn name_seed(seed: u64) -> String {
     format!("pairs-{seed}")
 }
 
 async fn run_seed(client: &Client, seed: u64) -> Result<()> {
-    let (draw, name, begun) = (Draw::new(seed), namespace_of(seed), Instant::now());
+    let (draw, name, begun) = (Draw::new(seed), name_seed(seed), Instant::now());
     println!("seed {seed}: {draw}");
     namespace::recreate(&name).await?;
     let (outcome, history) = match Trial::begin(client, &name, draw.clone()).await {

@@ -26,7 +26,7 @@ async fn restore(site: &Site, name: &str, backup: &str, flags: &[&str]) -> (Post
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs a cross compiler and QEMU: make test-long PARTS=arm64"]
+#[ignore = "needs a cross compiler and QEMU: make test-parts PARTS=arm64"]
 async fn on_request_it_restores_an_encrypted_backup_of_a_release_and_makes_a_new_backup() {
     let release = list_releases().remove(0);
     let mut site = load(&release).await;

@@ -35,7 +35,7 @@ async fn with_512_mib_the_guard_is_never_worse_than_no_guard() -> Result<()> {
 
 /// With cgroup v2 the kernel kills a whole container at once, so a comparison without the guard would show nothing.
 #[tokio::test]
-#[ignore = "needs a Kubernetes: make test-long PARTS=cgroup-v2"]
+#[ignore = "needs a Kubernetes: make test-parts PARTS=cgroup-v2"]
 async fn on_request_the_guard_holds_with_cgroup_v2() -> Result<()> {
     alone_in_namespace("e2e-runaway-v2", async |client, namespace| {
         let cluster = start(Cluster::new(client, namespace, "guarded"), 1, RELIABLE_FROM_MIB, "Enabled").await?;

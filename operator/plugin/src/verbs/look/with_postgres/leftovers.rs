@@ -161,7 +161,7 @@ async fn a_table_that_was_created_again_is_filled_and_its_orphans_wait_for_their
 }
 
 #[tokio::test]
-#[ignore = "needs PostgreSQL 18: make test-long PARTS=postgres-18"]
+#[ignore = "needs PostgreSQL 18: make test-parts PARTS=postgres-18"]
 async fn on_request_a_key_without_overlaps_is_a_key() {
     let site = Site::with(
         "CREATE TABLE rates (room int4range, days daterange, price int, PRIMARY KEY (room, days WITHOUT OVERLAPS));
