@@ -32,8 +32,9 @@ pub mod rules;
 pub mod store;
 pub mod store_faults;
 pub mod toolbox;
-pub mod wait;
 pub mod writer;
+
+pub use pgherd_test_kit::wait;
 
 /// Any failure of the harness; a test only prints it.
 pub type Error = Box<dyn std::error::Error + Send + Sync>;

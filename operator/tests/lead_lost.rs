@@ -25,6 +25,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use pgherd_test_kit::{Polled, wait_found};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -144,18 +145,13 @@ fn open_files(pid: u32) -> usize {
     std::fs::read_dir(format!("/proc/{pid}/fd")).unwrap().count()
 }
 
-/// Waits until `look` says something.
+/// Waits until `look` finds something. The operator must not end meanwhile.
 async fn until<T>(what: &str, operator: &mut Operator, mut look: impl AsyncFnMut() -> Option<T>) -> T {
-    let waited = timeout(TIMEOUT, async {
-        loop {
-            assert_eq!(operator.0.try_wait().unwrap(), None, "the process has ended before {what}");
-            if let Some(found) = look().await {
-                return found;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
-    });
-    waited.await.unwrap_or_else(|_| panic!("waited in vain for {what}"))
+    wait_found(&format!("waited in vain for {what}"), async || {
+        assert_eq!(operator.0.try_wait().unwrap(), None, "the process has ended before {what}");
+        look().await.map_or_else(|| Polled::NotYet(String::new()), Polled::Done)
+    })
+    .await
 }
 
 async fn is_ready(address: SocketAddr) -> Option<()> {

@@ -19,13 +19,13 @@ pub mod s3;
 pub mod seaweedfs;
 pub mod server;
 pub mod tokens;
-mod wait;
+pub mod wait;
 
 use std::{path::PathBuf, process::Command};
 
 pub use self::{
     ports::free_port,
-    wait::{TIMEOUT, wait_until, wait_while},
+    wait::{Polled, TIMEOUT, wait_found, wait_until, wait_while},
 };
 
 /// The files of a server's certificate.

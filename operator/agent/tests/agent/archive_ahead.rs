@@ -1,7 +1,7 @@
 //! Segments are brought to the archive before PostgreSQL asks for them, and after it has stopped; they come back from it as
 //! they were.
 
-use std::{fs, time::Duration};
+use std::fs;
 
 use crate::support::{
     Cluster, Instance,
@@ -11,8 +11,7 @@ use crate::support::{
 use pgherd_agent::{
     archive::store_access::own_location, lease::store::MemoryRegister, state::archive::request::Answer,
 };
-use pgherd_test_kit::server::Server;
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::{server::Server, wait_while};
 
 /// What PostgreSQL has marked as ready, oldest first.
 fn ready(instance: &Instance) -> Vec<String> {
@@ -49,12 +48,8 @@ async fn the_next_segments_are_archived_before_they_are_asked_for_and_come_back_
     let is_archived = async |name: &str| !store.list(&location.wal_key(name)).await.unwrap().is_empty();
     assert_eq!(ask(&primary, &archive(&ready[0])).await.unwrap(), Answer::Done);
     assert!(is_archived(&ready[0]).await);
-    let end = Instant::now() + Duration::from_secs(60);
     for name in &ready[1..5] {
-        while !is_archived(name).await {
-            assert!(Instant::now() < end, "{name} was not brought ahead");
-            sleep(Duration::from_millis(20)).await;
-        }
+        wait_while(&format!("{name} was not brought ahead"), async || !is_archived(name).await).await;
     }
     assert!(!is_archived(&ready[6]).await, "more than four segments were brought ahead");
     for name in &ready[1..] {

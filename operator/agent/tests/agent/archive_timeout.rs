@@ -1,14 +1,12 @@
 //! `archive_timeout` bounds how long a commit of a quiet server stays out of the archive.
 
-use std::time::Duration;
-
 use pgherd_agent::lease::store::MemoryRegister;
 use pgherd_core::agent_api::Phase;
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::wait_while;
 
 use crate::support::{
     Cluster,
-    takeover::{TIMEOUT, bring_up, first_register, session, wait_for},
+    takeover::{bring_up, first_register, session, wait_for},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -28,11 +26,10 @@ async fn a_single_instance_ends_its_segment_after_a_clean_start() {
     };
     let segment = find_segment().await;
     open.execute("CREATE TABLE public.t (id int)").await.unwrap();
-    let end = Instant::now() + TIMEOUT;
-    while find_segment().await == segment {
-        assert!(Instant::now() < end, "the segment {segment} with the commit was not ended");
-        sleep(Duration::from_millis(100)).await;
-    }
+    wait_while(&format!("the segment {segment} with the commit was not ended"), async || {
+        find_segment().await == segment
+    })
+    .await;
     only.terminate().await;
 }
 

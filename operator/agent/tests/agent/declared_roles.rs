@@ -5,7 +5,7 @@ mod problems;
 mod tenants;
 mod unchanged;
 
-use std::{ffi::OsStr, time::Duration};
+use std::ffi::OsStr;
 
 use pgherd_agent::{
     api::roles::apply_roles,
@@ -21,11 +21,11 @@ use pgherd_core::agent_api::Phase;
 use pgherd_core::postgres::roles::{
     Access, RoleAttributes, RoleProblem, RolesReport, RolesRequest, WantedDatabase, WantedExtension, WantedRole,
 };
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::wait_until;
 
 use crate::support::{
     Cluster, Instance,
-    takeover::{TIMEOUT, bring_up, claim, first_register, seal_all, session, wait_for},
+    takeover::{bring_up, claim, first_register, seal_all, session, wait_for},
 };
 
 fn role(name: &str) -> WantedRole {
@@ -244,11 +244,11 @@ async fn a_rotated_password_outlives_a_failover_or_is_replaced_and_reported() {
         claim(&cluster, &second, &[], 2, 0).await;
         wait_for(&second, "primary", |status| status.phase == Phase::Primary).await;
         let wanted = WantedRoles::read(&second.agent.layout, &second.agent.config()).unwrap();
-        let (server, end) = (&second.agent.server, Instant::now() + TIMEOUT);
-        while !server.roles_are_applied(server.postgres.generation(), &wanted) {
-            assert!(Instant::now() < end, "the new primary does not make its roles");
-            sleep(Duration::from_millis(20)).await;
-        }
+        let server = &second.agent.server;
+        wait_until("the new primary has made its roles", async || {
+            server.roles_are_applied(server.postgres.generation(), &wanted)
+        })
+        .await;
         check(&second).await;
         second.terminate().await;
     }

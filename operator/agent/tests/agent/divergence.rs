@@ -1,8 +1,6 @@
 //! A former primary that wrote what nobody else has: its tail is kept and reported, and a rewind that is cut off leads to a
 //! new copy.
 
-use std::time::Duration;
-
 use crate::support::{
     Cluster, Instance,
     programs::ran_with_rewind,
@@ -15,7 +13,7 @@ use pgherd_core::{
     agent_api::{DataSource, InstanceStatus},
     cluster::register::Term,
 };
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::{Polled, wait_found};
 
 /// The replica leads term 2, and the former primary has a row of its own.
 async fn diverge(cluster: &Cluster, first: &Instance, second: &Instance) {
@@ -110,11 +108,10 @@ async fn a_rewind_that_was_cut_off_leads_to_a_new_copy_and_the_old_data_stays_un
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     diverge(&cluster, &first, &second).await;
     let layout = cluster.layout("c-0");
-    let end = Instant::now() + Duration::from_secs(90);
-    while !layout.volume.join("rewinding").exists() {
-        assert!(Instant::now() < end, "pg_rewind is not run: {:?}", first.agent.board.status());
-        sleep(Duration::from_millis(20)).await;
-    }
+    wait_found("pg_rewind is not run", async || {
+        Polled::done_if(layout.volume.join("rewinding").exists(), || format!("{:?}", first.agent.board.status()))
+    })
+    .await;
     // The agent ends in the middle of it.
     first.terminate().await;
     assert!(layout.building_marker().exists() && !layout.pgdata.join("global/pg_control").exists());

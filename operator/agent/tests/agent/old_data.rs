@@ -2,7 +2,7 @@
 
 mod lost_commits;
 
-use std::{collections::BTreeSet, fs, process::Command, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, fs, process::Command, sync::Arc};
 
 use bytes::Bytes;
 use jiff::Timestamp;
@@ -18,8 +18,7 @@ use pgherd_core::{
     cluster::register::{Register, Voter, VoterSet},
     postgres::timeline::TimelineId,
 };
-use pgherd_test_kit::server::Server;
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::{server::Server, wait_until};
 
 use crate::{
     origins::write_and_archive,
@@ -27,7 +26,7 @@ use crate::{
     support::{
         Cluster, Instance,
         electing::wait_primary,
-        takeover::{TIMEOUT, bring_up, first_register, rebuilt_register, session, wait_for, wait_write, written},
+        takeover::{bring_up, first_register, rebuilt_register, session, wait_for, wait_write, written},
     },
 };
 
@@ -120,11 +119,9 @@ async fn a_data_volume_that_went_back_without_its_wal_volume_replays_the_archive
 async fn a_volume_that_is_behind_the_lease_stays_closed_and_both_positions_are_named() {
     let cluster = prepare();
     let primary = start_with_snapshot(&cluster).await;
-    let (end, deadline) = (written(&primary).await, Instant::now() + TIMEOUT);
-    while cluster.register.view().position.flushed < end {
-        assert!(Instant::now() < deadline, "the Lease does not get the position {end}");
-        sleep(Duration::from_millis(50)).await;
-    }
+    let end = written(&primary).await;
+    wait_until(&format!("the Lease has the position {end}"), async || cluster.register.view().position.flushed >= end)
+        .await;
     primary.lose_power().await;
     put_snapshot_back(&cluster);
     let old = cluster.start("c-0", "uid-0");

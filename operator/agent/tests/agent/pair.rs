@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::support::{Cluster, Instance};
+use crate::support::{Cluster, Instance, takeover::wait_for};
 use pgherd_agent::{
     lease::store::MemoryRegister, postgres::sql::Session, process::run::wait_for_phase, steps::seal::seal,
 };
@@ -16,18 +16,6 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn holder(pod: &str, uid: &str) -> Holder {
     Holder { pod: pod.into(), pod_uid: uid.into(), boot_nonce: String::new(), address: None, member: None }
-}
-
-async fn wait_for(instance: &Instance, what: &str, check: impl Fn(&InstanceStatus) -> bool) -> InstanceStatus {
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        let status = instance.agent.board.status();
-        if check(&status) {
-            return status;
-        }
-        assert!(Instant::now() < end, "not {what}: {status:?}");
-        sleep(Duration::from_millis(50)).await;
-    }
 }
 
 async fn session(instance: &Instance, database: &str) -> Session {

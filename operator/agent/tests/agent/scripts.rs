@@ -1,14 +1,13 @@
 //! Scripts on a primary: how often they run, as whom, and where their records are.
 
-use std::time::Duration;
-
 use pgherd_agent::{features::scripts, lease::store::MemoryRegister};
 use pgherd_core::{
     agent_api::{Phase, Script, ScriptPlan, ScriptRepeat, ScriptsReport, ScriptsRequest},
     cluster::register::{Register, VoterSet},
 };
+use pgherd_test_kit::wait_while;
 use sha2::{Digest, Sha256};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::support::{
     Cluster, Instance,
@@ -40,11 +39,7 @@ pub(crate) async fn ask(instance: &Instance, database: &str, query: &str) -> Str
 }
 
 async fn wait_answer(instance: &Instance, database: &str, query: &str, wanted: &str) {
-    let end = Instant::now() + TIMEOUT;
-    while ask(instance, database, query).await != wanted {
-        assert!(Instant::now() < end, "{query} never gives {wanted}");
-        sleep(Duration::from_millis(50)).await;
-    }
+    wait_while(&format!("{query} never gives {wanted}"), async || ask(instance, database, query).await != wanted).await;
 }
 
 async fn start_alone() -> (Cluster, Instance) {

@@ -7,7 +7,7 @@ use pgherd_core::{
     agent_api::{DataSource, InstanceStatus, Phase, Work, WorkKind},
     cluster::register::{Handover, Term},
 };
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::wait_while;
 
 use crate::support::{
     Cluster, Instance,
@@ -45,12 +45,12 @@ async fn wait_replayed(primary: &Instance, replica: &Instance) {
 
 /// Waits until a process of the server waits for this event.
 async fn wait_event(instance: &Instance, backend_type: &str, event: &str) {
-    let (open, end) = (session(instance, "postgres").await, Instant::now() + TIMEOUT);
+    let open = session(instance, "postgres").await;
     let question = "SELECT FROM pg_stat_activity WHERE backend_type = $1 AND wait_event = $2";
-    while open.query(question, &[&backend_type, &event]).await.unwrap().is_empty() {
-        assert!(Instant::now() < end, "no {backend_type} waits for {event}");
-        sleep(Duration::from_millis(20)).await;
-    }
+    wait_while(&format!("no {backend_type} waits for {event}"), async || {
+        open.query(question, &[&backend_type, &event]).await.unwrap().is_empty()
+    })
+    .await;
 }
 
 /// Waits until the work has advanced for longer than [`SHORT`]. It fails as soon as the work ends.

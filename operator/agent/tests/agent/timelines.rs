@@ -17,7 +17,7 @@ use pgherd_core::{
         timeline::{TimelineHistory, TimelineId},
     },
 };
-use pgherd_test_kit::server::Server;
+use pgherd_test_kit::{server::Server, wait_until};
 use tokio::time::{Instant, sleep};
 
 use crate::support::{
@@ -179,12 +179,8 @@ async fn the_histories_of_all_timelines_before_come_to_the_archive_whoever_is_pr
     seal_all(&cluster, &[&third], 3).await;
     claim(&cluster, &third, &[], 3, 0).await;
     wait_for(&third, "primary on the third timeline", |status| status.is_primary && on(3)(status)).await;
-    let end = Instant::now() + TIMEOUT;
     for name in ["00000002.history", "00000003.history"] {
-        while !is_archived(&store, &location, name).await.unwrap() {
-            assert!(Instant::now() < end, "{name} does not come to the archive");
-            sleep(Duration::from_millis(100)).await;
-        }
+        wait_until(&format!("{name} is archived"), async || is_archived(&store, &location, name).await.unwrap()).await;
     }
     third.terminate().await;
 }

@@ -5,11 +5,9 @@ mod reader;
 mod stops;
 mod timeouts;
 
-use std::time::Duration;
-
 use pgherd_agent::lease::store::MemoryRegister;
 use pgherd_core::cluster::register::Handover;
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::wait_until;
 
 use crate::support::{
     Cluster, Instance,
@@ -60,9 +58,6 @@ async fn wait_clean_stop(cluster: &Cluster) {
 }
 
 async fn wait_true(instance: &Instance, question: &str) {
-    let (open, end) = (session(instance, "postgres").await, Instant::now() + TIMEOUT);
-    while !open.query(question, &[]).await.unwrap()[0].get::<_, bool>(0) {
-        assert!(Instant::now() < end, "it stayed false: {question}");
-        sleep(Duration::from_millis(50)).await;
-    }
+    let open = session(instance, "postgres").await;
+    wait_until(question, async || open.query(question, &[]).await.unwrap()[0].get(0)).await;
 }

@@ -1,10 +1,8 @@
 //! Somebody drops the database `postgres`, in which pgherd does its own work, or the application's database.
 
-use std::time::Duration;
-
 use pgherd_agent::postgres::sql::Session;
 use pgherd_core::agent_api::Phase;
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::{Polled, wait_found};
 
 use super::build_cluster;
 use crate::support::{
@@ -62,10 +60,9 @@ async fn a_replica_without_the_database_is_promoted() {
     seal_all(&cluster, &[&replica], 2).await;
     claim(&cluster, &replica, &[], 2, 0).await;
     wait_for(&replica, "promoted", |status| status.phase == Phase::Primary).await;
-    let end = Instant::now() + TIMEOUT;
-    while !can_be_rewound_from(&replica).await {
-        assert!(Instant::now() < end, "{:?}", replica.agent.board.status());
-        sleep(Duration::from_millis(50)).await;
-    }
+    wait_found("nobody can be rewound from the new primary", async || {
+        Polled::done_if(can_be_rewound_from(&replica).await, || format!("{:?}", replica.agent.board.status()))
+    })
+    .await;
     replica.terminate().await;
 }

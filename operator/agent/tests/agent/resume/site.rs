@@ -1,6 +1,6 @@
 //! One object store, and the clusters that one manifest creates on it.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use pgherd_agent::lease::store::MemoryRegister;
 use pgherd_backup::catalog::ClusterFolder;
@@ -9,8 +9,7 @@ use pgherd_core::{
     backup::resume::{CurrentDatabase, Obstacle},
     cluster::register::{Register, VoterSet},
 };
-use pgherd_test_kit::server::Server;
-use tokio::time::{Instant, sleep};
+use pgherd_test_kit::{Polled, server::Server, wait_found};
 
 use crate::{
     origins::write_and_archive,
@@ -18,7 +17,7 @@ use crate::{
     support::{
         Cluster, Instance,
         archive::CLIENT,
-        takeover::{TIMEOUT, bring_up, first_register, wait_for, wait_write},
+        takeover::{bring_up, first_register, wait_for, wait_write},
     },
 };
 
@@ -48,15 +47,11 @@ impl Site {
     }
 
     pub(super) async fn wait_record(&self, is_wanted: impl Fn(Option<&CurrentDatabase>) -> bool) {
-        let end = Instant::now() + TIMEOUT;
-        loop {
+        wait_found("current.json is not as wanted", async || {
             let record = self.folder.read_current().await.unwrap();
-            if is_wanted(record.as_ref()) {
-                return;
-            }
-            assert!(Instant::now() < end, "current.json is {record:?}");
-            sleep(Duration::from_millis(50)).await;
-        }
+            Polled::done_if(is_wanted(record.as_ref()), || format!("{record:?}"))
+        })
+        .await;
     }
 }
 

@@ -9,7 +9,7 @@ use pgherd_core::{
     postgres::lsn::Lsn,
 };
 pub use pgherd_test_kit::TIMEOUT;
-use pgherd_test_kit::wait_while;
+use pgherd_test_kit::{Polled, wait_found, wait_while};
 use tokio::time::{Instant, sleep};
 
 use super::{Cluster, Instance};
@@ -45,15 +45,11 @@ pub fn holder(pod: &str, uid: &str) -> Holder {
 
 /// Waits until the instance's status is as wanted.
 pub async fn wait_for(instance: &Instance, what: &str, check: impl Fn(&InstanceStatus) -> bool) -> InstanceStatus {
-    let end = Instant::now() + TIMEOUT;
-    loop {
+    wait_found(&format!("not {what}"), async || {
         let status = instance.agent.board.status();
-        if check(&status) {
-            return status;
-        }
-        assert!(Instant::now() < end, "not {what}: {status:?}");
-        sleep(Duration::from_millis(10)).await;
-    }
+        if check(&status) { Polled::Done(status) } else { Polled::NotYet(format!("{status:?}")) }
+    })
+    .await
 }
 
 pub fn streams(status: &InstanceStatus) -> bool {
@@ -196,15 +192,10 @@ pub async fn wait_register<T>(cluster: &Cluster, what: &str, find: impl Fn(&Regi
 /// Writes one row as soon as the instance takes it, acknowledged by its voters.
 pub async fn wait_write(instance: &Instance, statement: &str) {
     let layout = &instance.agent.layout;
-    let end = Instant::now() + TIMEOUT;
-    loop {
-        let time_limit = Duration::from_secs(20);
-        if let Ok(open) = Session::connect(&layout.socket_dir, layout.postgres_port, "app", time_limit).await
-            && open.execute(statement).await.is_ok()
-        {
-            return;
-        }
-        assert!(Instant::now() < end, "no write: {:?}", instance.agent.board.status());
-        sleep(Duration::from_millis(10)).await;
-    }
+    wait_found("no write", async || {
+        let opened = Session::connect(&layout.socket_dir, layout.postgres_port, "app", Duration::from_secs(20)).await;
+        let is_written = if let Ok(open) = opened { open.execute(statement).await.is_ok() } else { false };
+        Polled::done_if(is_written, || format!("{:?}", instance.agent.board.status()))
+    })
+    .await;
 }
