@@ -11,6 +11,7 @@ use pgherd_e2e::{
     cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl},
     postgres::{major, psql},
+    realistic::{read_contents, require_equal},
     store::{self, keys},
     store_faults::StoreProxy,
     wait::{Polled, until},
@@ -25,10 +26,10 @@ use crate::{
 /// Rows for a backup to carry: 60 MB, so that it takes several parts.
 const FILL: &str = "CREATE TABLE IF NOT EXISTS goods AS SELECT g AS id, md5(g::text) || md5((g * 7)::text) AS name \
                     FROM generate_series(1, 500000) g";
-/// Everything that clients wrote, in a count and a hash for each table.
+/// Everything that clients wrote, in a count and a hash for each table. During a fault, the rough workload locks other tables.
 const DIGEST: &str = "SELECT (SELECT count(*) || ' ' || coalesce(sum(hashtext(l::text)::bigint), 0) FROM ledger l) || ' ' || \
                       (SELECT count(*) || ' ' || coalesce(sum(hashtext(l::text)::bigint), 0) FROM lists l) || ' ' || \
-                      (SELECT count(*) FROM goods)";
+                      (SELECT count(*) || ' ' || coalesce(sum(hashtext(g::text)::bigint), 0) FROM goods g)";
 
 /// The proxy, which a cluster needs before it is made.
 pub(crate) async fn provide(client: &Client) -> Result<StoreProxy> {
@@ -186,8 +187,21 @@ pub(crate) async fn check(scene: &Scene) -> Result<()> {
         })
     })
     .await?;
-    let recovery = backed.recovery(&scene.cluster.name, "");
-    check_copy(scene, "copy", &recovery, None).await
+    let copy = make_copy(scene, "copy", &backed.recovery(&scene.cluster.name, "")).await?;
+    // The clients of single pods go on writing.
+    let read = async |pod: &str| read_contents(NAMESPACE, pod).await.map(|all| all.without_rows_of("public.probe"));
+    require_equal(&read(&scene.cluster.primary().await?).await?, &read(&copy).await?, &copy)?;
+    forget_cluster(&scene.cluster.client, "copy").await
+}
+
+/// Makes a cluster from the store, and returns its pod.
+async fn make_copy(scene: &Scene, name: &str, recovery: &str) -> Result<String> {
+    let begun = std::time::Instant::now();
+    apply(NAMESPACE, &single(name, recovery)).await?;
+    let copy = Cluster::new(&scene.cluster.client, NAMESPACE, name);
+    copy.wait_ready(1).await?;
+    scene.note(format!("a copy from the store was made in {} s", begun.elapsed().as_secs()));
+    copy.primary().await
 }
 
 /// Makes a cluster from the store and holds its rows against those of the primary, or against what they were at a time.
@@ -196,13 +210,8 @@ pub(crate) async fn check_copy(scene: &Scene, name: &str, recovery: &str, expect
         Some(expected) => expected.to_owned(),
         None => digest(&scene.cluster.primary().await?).await?,
     };
-    let begun = std::time::Instant::now();
-    apply(NAMESPACE, &single(name, recovery)).await?;
-    let copy = Cluster::new(&scene.cluster.client, NAMESPACE, name);
-    copy.wait_ready(1).await?;
-    let found = digest(&copy.primary().await?).await?;
+    let found = digest(&make_copy(scene, name, recovery).await?).await?;
     claim(found == expected, || format!("{name}, made from the store, has {found} instead of {expected}"))?;
-    scene.note(format!("a copy from the store is the same, made in {} s", begun.elapsed().as_secs()));
     forget_cluster(&scene.cluster.client, name).await
 }
 

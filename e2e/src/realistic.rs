@@ -1,4 +1,4 @@
-//! The test kit's realistic database in the pods of a cluster.
+//! The test kit's realistic database, and its comparison of two servers, in the pods of a cluster.
 
 use std::process::Command;
 
@@ -52,12 +52,33 @@ impl Fixture {
     }
 }
 
-fn require_equal(expected: &Contents, found: &Contents, pod: &str) -> Result<()> {
+/// The roles, schemas and rows of all databases in a pod. It waits for open transactions that have locked a table.
+///
+/// # Errors
+/// A program in the pod failed.
+pub async fn read_contents(namespace: &str, pod: &str) -> Result<Contents> {
+    Ok(Contents::read(&reach(namespace, pod), &[]).await?)
+}
+
+/// Checks that the pod `copy` has all that the pod `original` has, and nothing else.
+///
+/// # Errors
+/// The differences.
+pub async fn check_whole_copy(namespace: &str, original: &str, copy: &str) -> Result<()> {
+    let (expected, found) = tokio::try_join!(read_contents(namespace, original), read_contents(namespace, copy))?;
+    require_equal(&expected, &found, copy)
+}
+
+/// Compares what was `found` in a pod with what is expected there.
+///
+/// # Errors
+/// The differences.
+pub fn require_equal(expected: &Contents, found: &Contents, pod: &str) -> Result<()> {
     let differences = expected.compare(found);
     if differences.is_empty() {
         Ok(())
     } else {
-        Err(format!("{pod} differs from the fixture: {differences:#?}").into())
+        Err(format!("{pod} differs from its original: {differences:#?}").into())
     }
 }
 

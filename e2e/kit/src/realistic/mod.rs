@@ -74,6 +74,14 @@ impl Contents {
         Self(self.0.iter().map(simplify).collect())
     }
 
+    /// The same without the rows of a table, into which a test is still writing. Name it with its schema.
+    #[must_use]
+    pub fn without_rows_of(mut self, table: &str) -> Self {
+        let rows = format!(": {table} has ");
+        self.0.retain(|fact| !fact.contains(&rows));
+        self
+    }
+
     fn add(&mut self, place: &str, script: &str) {
         let is_content = |line: &&str| !["--", "\\", "SET "].iter().any(|start| line.starts_with(start));
         let script: String = script.split_inclusive('\n').filter(is_content).collect();

@@ -9,6 +9,7 @@ use pgherd_e2e::{
     kubectl::{apply, kubectl},
     postgres::psql,
     realistic::Fixture,
+    realistic::check_whole_copy,
     rules::Rules,
     store,
     wait::{Polled, until},
@@ -16,7 +17,7 @@ use pgherd_e2e::{
 use serde_json::json;
 
 use crate::{
-    checks::{DIGEST, archive_segment, claim, fill, source_of, take_backup, wait_follows},
+    checks::{archive_segment, claim, fill, source_of, take_backup, wait_follows},
     in_namespace, manifests,
 };
 
@@ -74,10 +75,7 @@ async fn rebuild(cluster: &Cluster, pod: &str, backup: &str) -> Result<()> {
     claim(source.from == backup, || format!("{pod} was built from {} {}", source.source, source.from))?;
     cluster.wait_ready(3).await?;
     wait_follows(cluster, pod).await?;
-    let primary = cluster.primary().await?;
-    let (ours, theirs) =
-        (psql(&cluster.namespace, pod, "app", DIGEST).await?, psql(&cluster.namespace, &primary, "app", DIGEST).await?);
-    claim(ours == theirs, || format!("{pod} has {ours} instead of {theirs}"))
+    check_whole_copy(&cluster.namespace, &cluster.primary().await?, pod).await
 }
 
 /// An instance that does not answer gets a new volume, but only where the request says so, and never the primary.
@@ -111,9 +109,7 @@ async fn grow(cluster: &Cluster, instances: u32) -> Result<()> {
     cluster.wait_ready(instances).await?;
     let new = format!("{}-{}", cluster.name, instances - 1);
     wait_follows(cluster, &new).await?;
-    let (namespace, primary) = (&cluster.namespace, cluster.primary().await?);
-    let (ours, theirs) = (psql(namespace, &new, "app", DIGEST).await?, psql(namespace, &primary, "app", DIGEST).await?);
-    claim(ours == theirs, || format!("{new} has {ours} instead of {theirs}"))
+    check_whole_copy(&cluster.namespace, &cluster.primary().await?, &new).await
 }
 
 /// Archives some segments after the backup's end and removes one of them from the store; returns its name. The checkpoint

@@ -10,12 +10,13 @@ use pgherd_e2e::{
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
+    realistic::check_whole_copy,
     store,
     wait::{Polled, until},
 };
 
 use crate::{
-    checks::{DIGEST, archive_segment, claim, fill, take_backup},
+    checks::{archive_segment, claim, fill, take_backup},
     in_namespace, manifests,
 };
 
@@ -30,7 +31,6 @@ async fn retention_deletes_old_backups_and_wal_and_what_stays_is_restored() -> R
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(1).await?;
         psql(namespace, "c-0", "app", &fill(50_000)).await?;
-        let expected = psql(namespace, "c-0", "app", DIGEST).await?;
         let oldest_wal = archive_segment(namespace, "c-0").await?;
         claim(has_wal(namespace, &oldest_wal).await?, || format!("{oldest_wal} is not in the store"))?;
 
@@ -70,8 +70,7 @@ async fn retention_deletes_old_backups_and_wal_and_what_stays_is_restored() -> R
         let restored = Cluster::new(client, namespace, "restored");
         apply(namespace, &manifests::cluster("restored", 1, &manifests::recovery_from_bucket("c"))).await?;
         restored.wait_ready(1).await?;
-        let found = psql(namespace, "restored-0", "app", DIGEST).await?;
-        claim(found == expected, || format!("restored: {found} instead of {expected}"))
+        check_whole_copy(namespace, "c-0", "restored-0").await
     })
     .await
 }

@@ -5,11 +5,12 @@ use pgherd_e2e::{
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
+    realistic::check_whole_copy,
     wait::{Polled, until},
 };
 
 use crate::{
-    checks::{DIGEST, claim, fill, wait_follows},
+    checks::{claim, fill, wait_follows},
     in_namespace, manifests,
 };
 
@@ -21,14 +22,12 @@ async fn one_instance_becomes_three_and_then_two() -> Result<()> {
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(1).await?;
         psql(namespace, "c-0", "app", &fill(20_000)).await?;
-        let rows = psql(namespace, "c-0", "app", DIGEST).await?;
 
         kubectl(namespace, &["scale", "postgrescluster/c", "--replicas=3"]).await?;
         cluster.wait_ready(3).await?;
         for replica in ["c-1", "c-2"] {
             wait_follows(&cluster, replica).await?;
-            let theirs = psql(namespace, replica, "app", DIGEST).await?;
-            claim(theirs == rows, || format!("{replica} has {theirs} instead of {rows}"))?;
+            check_whole_copy(namespace, "c-0", replica).await?;
         }
 
         cluster.scale(2).await?;
