@@ -141,7 +141,7 @@ pub(crate) async fn candidate_killed_at_history(scene: &Scene) -> Result<()> {
 }
 
 /// The file of a data directory in which an agent keeps what must survive it.
-const LOCAL_STATE: &str = pgherd_agent::volume::local_state::FILE_NAME;
+const LOCAL_STATE: &str = "pgherd.json";
 
 /// The data directory of an instance, as this machine sees it.
 fn pgdata_of(container: &Container) -> Result<PathBuf> {
