@@ -8,7 +8,6 @@ use crate::{disk, mode::NAMESPACE, shortages};
 pub(crate) async fn heal_everything() {
     nodes::heal_all().await;
     control_plane::heal().await;
-    drop(kubectl(NAMESPACE, &["taint", "nodes", "--all", &format!("{}-", nodes::OUT_OF_SERVICE)]).await);
     for container in containers::observe(NAMESPACE).unwrap_or_default() {
         drop(container.set_frozen(false));
         drop(container.limit_cpu(None));
@@ -16,8 +15,8 @@ pub(crate) async fn heal_everything() {
         drop(containers::send("CONT", &all).await);
         partition::heal(&container).await;
     }
-    operators::heal().await;
-    drop(shortages::heal(NAMESPACE).await);
+    let untaint = ["taint", "nodes", "--all", &format!("{}-", nodes::OUT_OF_SERVICE)];
+    drop(tokio::join!(kubectl(NAMESPACE, &untaint), operators::heal(), shortages::heal(NAMESPACE)));
     disk::heal().await;
 }
 

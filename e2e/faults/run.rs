@@ -1,6 +1,6 @@
 //! The part that all faults have in common: a cluster under load, the fault, and then the invariants.
 
-use std::{collections::BTreeSet, os::unix::fs::PermissionsExt, path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, os::unix::fs::PermissionsExt, path::PathBuf};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
@@ -12,7 +12,7 @@ use pgherd_e2e::{
     kubectl::{apply, root},
     ledger::Verification,
     namespace, operators,
-    postgres::psql,
+    postgres::quick_psql,
     probes::{ProbeFiles, Probes},
     rest::wait_rest,
     rough::RoughWorkload,
@@ -49,8 +49,6 @@ pub(crate) enum Workload {
 const APPENDERS: u32 = 3;
 /// Rows that must be acknowledged before and after a fault.
 const ROWS: u64 = 100;
-/// After the writers stopped, nothing of theirs is under way any more.
-const SETTLE: Duration = Duration::from_secs(4);
 
 /// A Kubernetes without faults, with the operator.
 pub(crate) async fn prepare() -> Result<()> {
@@ -170,16 +168,15 @@ async fn begin(
         disk::provide_classes().await?;
     }
     let proxy = if mode.has_store() { Some(object_store::provide(client).await?) } else { None };
-    writer::remove(NAMESPACE).await?;
-    apply(NAMESPACE, &mode.manifest()).await?;
-    operators::wait_available().await?;
+    let manifest = mode.manifest();
+    tokio::try_join!(writer::remove(NAMESPACE), apply(NAMESPACE, &manifest), operators::wait_available())?;
     let before = cluster.wait_ready(mode.instances()).await?;
     phases.end("cluster");
     let primary = cluster.primary().await?;
     let table = "DROP TABLE IF EXISTS ledger, lists, probe; \
                  CREATE TABLE probe (pod text, row bigint, at timestamptz DEFAULT clock_timestamp()); \
                  GRANT ALL ON probe TO PUBLIC";
-    psql(NAMESPACE, &primary, "app", table).await?;
+    quick_psql(NAMESPACE, &primary, "app", table).await?;
     let backed = match proxy {
         Some(proxy) => Some(object_store::begin(&cluster, proxy).await?),
         None => None,
@@ -188,16 +185,15 @@ async fn begin(
     let probes = Probes::start(NAMESPACE, &cluster.name, &files);
     let away = cluster.node_of(&primary).await?;
     let writer = WriterPod::start_with(client, NAMESPACE, &cluster.name, &away, APPENDERS).await?;
-    writer.wait_progress(ROWS).await?;
+    // The slot can't be created once the rough transactions are open.
+    let start_feed =
+        async { if mode.has_consumer() { Feed::start(&cluster, &writer).await.map(Some) } else { Ok(None) } };
+    let (_, feed) = tokio::try_join!(writer.wait_progress(ROWS), start_feed)?;
     until("the primary to be asked by a client in its network", TIMEOUT, async || {
-        let asked = probes.last_acknowledged(&primary, 0).is_some();
-        Ok(if asked { Polled::Done(()) } else { Polled::NotYet("it acknowledged nothing".to_string()) })
+        Ok(Polled::done_if(probes.last_acknowledged(&primary, 0).is_some(), || "it acknowledged nothing".to_owned()))
     })
     .await?;
     phases.end("clients");
-    // The slot can't be created once the rough transactions are open.
-    let feed = if mode.has_consumer() { Some(Feed::start(&cluster, &writer).await?) } else { None };
-    phases.end("consumer");
     let scene = Scene::new(cluster, writer, probes, files.program, before, backed).await?;
     // A migration waits for the open transactions of its source, so it could not begin. A small disk has no room for their WAL.
     let is_rough = workload == Workload::Rough
@@ -267,9 +263,7 @@ async fn check(
     let overlap = scene.probes.overlap_ms();
     result.overlap_ms += overlap;
     let promised = scene.probes.promised();
-    scene.writer.set_paused(true).await?;
-    // A span in which what is under way ends, one way or the other.
-    tokio::time::sleep(SETTLE).await;
+    scene.writer.pause_and_settle().await?;
     let verified = scene.writer.verify().await?;
     result.acked += verified.acknowledged + verified.lists.acknowledged;
     result.lost += verified.lost + verified.lists.lost;
@@ -319,7 +313,7 @@ async fn settle(scene: &Scene, instances: u32) -> Result<()> {
     until("all replicas to stream", TIMEOUT, async || {
         let count =
             "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND usename = 'pgherd_replication'";
-        let streaming = psql(NAMESPACE, &primary, "postgres", count).await?;
+        let streaming = quick_psql(NAMESPACE, &primary, "postgres", count).await?;
         let all = streaming == (instances - 1).to_string();
         Ok(if all { Polled::Done(()) } else { Polled::NotYet(format!("{streaming} stream")) })
     })
@@ -335,7 +329,7 @@ async fn check_promises(
     let impossible = verified.lists.impossible() + verified.phantom + verified.failed_present;
     claim(impossible == 0, || format!("what can't be: {verified:?}"))?;
     let primary = scene.cluster.primary().await?;
-    let rows = psql(NAMESPACE, &primary, "app", "SELECT pod || ' ' || row FROM probe").await?;
+    let rows = quick_psql(NAMESPACE, &primary, "app", "SELECT pod || ' ' || row FROM probe").await?;
     let there: BTreeSet<&str> = rows.lines().collect();
     let missing = promised.iter().filter(|(pod, row)| !there.contains(format!("{pod} {row}").as_str())).count();
     let gone =

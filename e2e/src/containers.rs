@@ -4,6 +4,7 @@
 use std::{
     collections::BTreeMap,
     fs,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
@@ -199,6 +200,22 @@ impl Container {
             return Err(format!("{} has no {kinds:?} among {:?}", self.pod, self.processes).into());
         }
         send(signal, &pids).await
+    }
+
+    /// Runs a program of the container as its user, and returns what it printed. The program shares only the container's files.
+    ///
+    /// # Errors
+    /// The container has ended, or the program failed.
+    pub async fn run(&self, command: &[&str]) -> Result<String> {
+        let pid = self.pids(&[Kind::Supervisor]).pop().ok_or("the container has no first process")?;
+        let variables = environment(pid).ok_or("the container has ended")?;
+        let needed = variables.iter().filter(|(name, _)| ["PATH", "PGHOST", "LANG"].contains(&name.as_str()));
+        let owner = fs::metadata(format!("/proc/{pid}"))?;
+        let mut words =
+            vec![format!("--target={pid}"), format!("--setuid={}", owner.uid()), format!("--setgid={}", owner.gid())];
+        words.extend(["--mount", "env", "-i"].map(str::to_owned));
+        words.extend(needed.map(|(name, value)| format!("{name}={value}")));
+        run("nsenter", &words.iter().map(String::as_str).chain(command.iter().copied()).collect::<Vec<_>>(), None).await
     }
 
     /// The folder of the container in one hierarchy of control groups, such as `freezer`.

@@ -21,6 +21,12 @@ pub fn is_external() -> bool {
     env::var("PGHERD_ENGINE").is_ok_and(|engine| engine == "external")
 }
 
+/// True if the nodes and their containers are processes of this machine.
+#[must_use]
+pub fn is_embedded() -> bool {
+    env::var("PGHERD_ENGINE").is_ok_and(|engine| engine == "embedded")
+}
+
 /// YAML with its `localhost/` images named as the nodes can pull them.
 #[must_use]
 pub fn with_registry(yaml: &str) -> String {

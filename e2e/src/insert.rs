@@ -44,6 +44,16 @@ struct State {
     longest_gap: Duration,
     last_error: String,
     paused: bool,
+    pending: u64,
+}
+
+/// A write that counts as pending until this is dropped.
+pub(crate) struct PendingWrite<'a>(&'a Writer);
+
+impl Drop for PendingWrite<'_> {
+    fn drop(&mut self) {
+        self.0.state().pending -= 1;
+    }
 }
 
 impl Writer {
@@ -56,6 +66,7 @@ impl Writer {
             longest_gap: Duration::ZERO,
             last_error: String::new(),
             paused: false,
+            pending: 0,
         };
         Self { connector, state: Mutex::new(state), lists: Lists::default(), consumed: Consumed::default() }
     }
@@ -78,6 +89,7 @@ impl Writer {
             last_error: state.last_error.clone(),
             cancelled: state.cancelled + self.lists.cancelled(),
             appends,
+            pending: state.pending,
             refused_logins: self.connector.refused_logins(),
         }
     }
@@ -86,8 +98,14 @@ impl Writer {
         self.state().next
     }
 
-    pub(crate) fn is_paused(&self) -> bool {
-        self.state().paused
+    /// Returns nothing during a pause.
+    pub(crate) fn begin_write(&self) -> Option<PendingWrite<'_>> {
+        let mut state = self.state();
+        if state.paused {
+            return None;
+        }
+        state.pending += 1;
+        Some(PendingWrite(self))
     }
 
     pub(crate) fn set_paused(&self, paused: bool) {
@@ -134,7 +152,7 @@ impl Writer {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            if !self.is_paused() {
+            if let Some(_pending) = self.begin_write() {
                 self.insert_one(&session, &statement).await?;
             }
         }

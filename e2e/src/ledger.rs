@@ -31,6 +31,8 @@ pub struct LedgerReport {
     /// Connections that have failed with an error of class 28, which libraries take for a wrong login.
     #[serde(default)]
     pub refused_logins: u64,
+    /// Writes that have begun, and whose outcome is not entered yet.
+    pub pending: u64,
 }
 
 /// What the writer answers at `GET /verify`: the ledger held against the table on the primary.

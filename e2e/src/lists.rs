@@ -134,7 +134,7 @@ async fn append_until_error(writer: &Writer) -> Result<()> {
         "INSERT INTO lists VALUES ($1, ',' || $2) ON CONFLICT (key) DO UPDATE SET items = lists.items || ',' || $2";
     let statement = session.client.prepare(append).await?;
     loop {
-        if !writer.is_paused() {
+        if let Some(_pending) = writer.begin_write() {
             writer.lists.append(&session, &statement).await?;
         }
         tokio::time::sleep(INTERVAL).await;

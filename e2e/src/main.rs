@@ -35,6 +35,7 @@ use pgherd_e2e::{
     ledger::{LedgerReport, Verification},
 };
 use session::Connector;
+use tokio::signal::unix::{SignalKind, signal};
 
 #[derive(Parser)]
 struct Cli {
@@ -151,7 +152,12 @@ async fn write(target: &Target, interval_ms: u64, appenders: u32) -> Result<()> 
     // The first address that works counts. That of IPv6 takes the connections of both families.
     let everywhere: [SocketAddr; 2] = ["[::]:8080".parse()?, "0.0.0.0:8080".parse()?];
     let listener = tokio::net::TcpListener::bind(&everywhere[..]).await?;
-    axum::serve(listener, routes).await?;
+    // A container's first process ignores SIGTERM unless it handles it, and the pod's deletion would take seconds longer.
+    let mut terminated = signal(SignalKind::terminate())?;
+    tokio::select! {
+        served = axum::serve(listener, routes).into_future() => served?,
+        _ = terminated.recv() => {}
+    }
     Ok(())
 }
 

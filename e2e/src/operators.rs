@@ -127,7 +127,5 @@ pub async fn kill_after_each(waits: &[u64]) -> Result<u32> {
 
 /// A node that an interrupted run left closed to new pods is opened again.
 pub async fn heal() {
-    for node in 1..=3 {
-        drop(run("kubectl", &["uncordon", &format!("kn{node}")], None).await);
-    }
+    drop(run("kubectl", &["uncordon", "kn1", "kn2", "kn3"], None).await);
 }

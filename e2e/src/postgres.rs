@@ -3,6 +3,7 @@
 use crate::{
     Result,
     cluster::TIMEOUT,
+    containers, engine,
     kubectl::kubectl,
     wait::{Polled, until},
 };
@@ -19,24 +20,28 @@ pub fn major() -> String {
 /// # Errors
 /// kubectl or psql failed.
 pub async fn psql(namespace: &str, pod: &str, database: &str, sql: &str) -> Result<String> {
-    let arguments = [
-        "exec",
-        pod,
-        "-c",
-        "postgres",
-        "--",
-        "psql",
-        "-XAtq",
-        "-v",
-        "ON_ERROR_STOP=1",
-        "-U",
-        "postgres",
-        "-d",
-        database,
-        "-c",
-        sql,
-    ];
+    let arguments = [&["exec", pod, "-c", "postgres", "--"], &build_psql(database, sql)[..]].concat();
     Ok(kubectl(namespace, &arguments).await?.trim().to_string())
+}
+
+/// As [`psql`], but it enters the container directly if that runs on this machine, which takes a tenth of the processor time.
+///
+/// Don't use it during a fault. It reaches a node that is cut off, and this psql is neither frozen nor killed with the container.
+///
+/// # Errors
+/// psql failed.
+pub async fn quick_psql(namespace: &str, pod: &str, database: &str, sql: &str) -> Result<String> {
+    let mut found = if engine::is_embedded() { containers::observe(namespace)? } else { Vec::new() };
+    found.retain(|container| container.pod == pod);
+    match found.as_slice() {
+        [container] => Ok(container.run(&build_psql(database, sql)).await?.trim().to_string()),
+        // Only Kubernetes knows which of two containers belongs to the present pod.
+        _ => psql(namespace, pod, database, sql).await,
+    }
+}
+
+fn build_psql<'a>(database: &'a str, sql: &'a str) -> [&'a str; 10] {
+    ["psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-U", "postgres", "-d", database, "-c", sql]
 }
 
 /// Commits 10 kB about fifty times a second with `synchronous_commit = off`, for so many seconds. It changes no table.

@@ -13,7 +13,7 @@ use tokio::{
 use crate::{
     Result,
     cluster::{Cluster, TIMEOUT},
-    postgres::{position, psql},
+    postgres::quick_psql,
     wait::{Polled, until},
 };
 
@@ -65,21 +65,24 @@ impl RoughWorkload {
     /// # Errors
     /// A statement failed, or a replica did not replay it in time.
     pub async fn start(namespace: &str, primary: &str, replicas: &[String], has_prepared: bool) -> Result<Self> {
-        psql(namespace, primary, "app", SCHEMA).await?;
+        quick_psql(namespace, primary, "app", SCHEMA).await?;
         if has_prepared {
-            psql(namespace, primary, "app", PREPARE).await?;
+            quick_psql(namespace, primary, "app", PREPARE).await?;
         }
-        let mut sessions =
-            try_join_all(ON_PRIMARY.map(|statements| open_session(namespace, primary, statements, ""))).await?;
         let copy = format!("COPY rough.uncommitted FROM STDIN;\n{}", "1\n".repeat(COPIED_ROWS));
-        sessions.push(open_session(namespace, primary, "BEGIN;", &copy).await?);
+        let all = ON_PRIMARY.map(|statements| (statements, "")).into_iter().chain([("BEGIN;", copy.as_str())]);
+        let mut sessions =
+            try_join_all(all.map(|(statements, unfinished)| open_session(namespace, primary, statements, unfinished)))
+                .await?;
         wait_true(namespace, primary, "SELECT bool_or(tuples_processed > 0) FROM pg_stat_progress_copy").await?;
-        psql(namespace, primary, "app", "CHECKPOINT").await?;
-        let has_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{}'", position(namespace, primary).await?);
-        for replica in replicas {
+        quick_psql(namespace, primary, "app", "CHECKPOINT").await?;
+        let flushed = quick_psql(namespace, primary, "app", "SELECT pg_current_wal_flush_lsn()").await?;
+        let has_replayed = format!("SELECT pg_last_wal_replay_lsn() >= '{flushed}'");
+        try_join_all(replicas.iter().map(|replica| async {
             wait_true(namespace, replica, &has_replayed).await?;
-            psql(namespace, replica, "app", "CHECKPOINT").await?;
-        }
+            quick_psql(namespace, replica, "app", "CHECKPOINT").await
+        }))
+        .await?;
         if let Some(replica) = replicas.first() {
             sessions.push(open_session(namespace, replica, REPORT, "SELECT pg_sleep(120);\n").await?);
         }
@@ -96,17 +99,17 @@ impl RoughWorkload {
         until("the rough sessions on the primary to end", TIMEOUT, async || {
             // The position can only be read on a primary. The checkpoint tells replicas that have restarted that the transactions are over.
             let statements = format!("{END_SESSIONS}; SELECT pg_current_wal_lsn(); CHECKPOINT");
-            psql(namespace, &cluster.primary().await?, "app", &statements).await.map(Polled::Done)
+            quick_psql(namespace, &cluster.primary().await?, "app", &statements).await.map(Polled::Done)
         })
         .await?;
         for member in cluster.wait_ready(cluster.object().await?.spec.instances).await?.members {
-            psql(namespace, &member.pod, "app", END_SESSIONS).await?;
+            quick_psql(namespace, &member.pod, "app", END_SESSIONS).await?;
         }
         let primary = cluster.primary().await?;
         if self.has_prepared {
-            psql(namespace, &primary, "app", "COMMIT PREPARED 'rough'").await?;
+            quick_psql(namespace, &primary, "app", "COMMIT PREPARED 'rough'").await?;
         }
-        let found = psql(namespace, &primary, "app", OUTCOME).await?;
+        let found = quick_psql(namespace, &primary, "app", OUTCOME).await?;
         let expected = format!("0|0|1|{}", u8::from(self.has_prepared));
         if found != expected {
             return Err(format!("the rough workload has left {found} instead of {expected}: {OUTCOME}").into());
@@ -140,7 +143,7 @@ async fn open_session(namespace: &str, pod: &str, statements: &str, unfinished: 
 
 async fn wait_true(namespace: &str, pod: &str, question: &str) -> Result<()> {
     until(&format!("{question} on {pod}"), TIMEOUT, async || {
-        let answer = psql(namespace, pod, "app", question).await?;
+        let answer = quick_psql(namespace, pod, "app", question).await?;
         Ok(if answer == "t" { Polled::Done(()) } else { Polled::NotYet(answer) })
     })
     .await

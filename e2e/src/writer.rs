@@ -153,6 +153,19 @@ impl WriterPod {
         self.text("POST", if paused { "pause" } else { "resume" }).await.map(drop)
     }
 
+    /// Stops writing, and waits until the ledger has the outcome of each write that was under way.
+    ///
+    /// # Errors
+    /// The pod did not answer, or a write did not end in time.
+    pub async fn pause_and_settle(&self) -> Result<()> {
+        self.set_paused(true).await?;
+        until("the pending writes to end", TIMEOUT, async || {
+            let pending = self.ledger().await?.pending;
+            Ok(Polled::done_if(pending == 0, || format!("{pending} are pending")))
+        })
+        .await
+    }
+
     async fn call<T: DeserializeOwned>(&self, method: &str, path: &str) -> Result<T> {
         Ok(serde_json::from_str(&self.text(method, path).await?)?)
     }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 pub const TIMEOUT: Duration = Duration::from_secs(180);
 /// The pause between two looks at something on this machine.
 const PAUSE: Duration = Duration::from_millis(10);
-/// The pause between two looks at Kubernetes, each of which costs processor time.
+/// The longest pause between two looks at Kubernetes. Each look costs processor time, so the pause grows with the wait.
 const LONG_PAUSE: Duration = Duration::from_millis(250);
 /// A single look may take this much longer than the whole wait. A command in a stopped container would never end.
 const OVERTIME: Duration = Duration::from_secs(60);
@@ -49,7 +49,7 @@ where
         if begun.elapsed() > limit {
             return Err(format!("waited {} s for {what}; last seen: {seen}", limit.as_secs()).into());
         }
-        sleep(LONG_PAUSE).await;
+        sleep((begun.elapsed() / 4).clamp(PAUSE, LONG_PAUSE)).await;
     }
 }
 

@@ -5,7 +5,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::LogicalSlotStatus;
 use crate::{
     Result,
     cluster::{Cluster, TIMEOUT},
-    postgres::psql,
+    postgres::quick_psql,
     wait::{Polled, until},
     writer::WriterPod,
 };
@@ -43,16 +43,16 @@ impl Feed {
         let (namespace, primary) = (&cluster.namespace, cluster.primary().await?);
         let members = cluster.status().await?.members.into_iter();
         let replicas: Vec<String> = members.map(|member| member.pod).filter(|pod| *pod != primary).collect();
-        let has_failover = psql(namespace, &primary, "app", &render_preparation()).await? == "t";
+        let has_failover = quick_psql(namespace, &primary, "app", &render_preparation()).await? == "t";
         let more = if has_failover { ", failover => true" } else { "" };
         let create = format!("SELECT lsn FROM pg_create_logical_replication_slot('{SLOT}', 'pgoutput'{more})");
-        let created_at = psql(namespace, &primary, "app", &create).await?;
+        let created_at = quick_psql(namespace, &primary, "app", &create).await?;
         for replica in &replicas {
             if has_failover {
                 wait_copy(namespace, &primary, replica, &created_at).await?;
             } else {
                 // A former primary still has the slot of an earlier run.
-                psql(namespace, replica, "app", &render_drop()).await?;
+                quick_psql(namespace, replica, "app", &render_drop()).await?;
             }
         }
         let slot = until("the status to list the slot", TIMEOUT, async || {
@@ -124,10 +124,10 @@ async fn wait_copy(namespace: &str, primary: &str, replica: &str, created_at: &s
          AND synced AND NOT temporary AND invalidation_reason IS NULL AND confirmed_flush_lsn >= '{created_at}')"
     );
     until(&format!("a usable copy of the slot on {replica}"), TIMEOUT, async || {
-        if psql(namespace, replica, "app", &is_usable).await? == "t" {
+        if quick_psql(namespace, replica, "app", &is_usable).await? == "t" {
             return Ok(Polled::Done(()));
         }
-        psql(namespace, primary, "app", &advance).await.map(Polled::NotYet)
+        quick_psql(namespace, primary, "app", &advance).await.map(Polled::NotYet)
     })
     .await
 }
