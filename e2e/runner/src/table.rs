@@ -55,7 +55,7 @@ fn checks() -> Vec<Part> {
         command("drift", &[Quick, Release], 1, "make drift").reading_pages(),
         command("alerts", &[Quick, Release], 1, "make alerts").reading_pages(),
         suite("unit", &[Quick, Release], 2, ("--tests", LeftOut), unit).options("--status-level slow").reading_pages(),
-        simulation("sim-quick", &[Quick, Release], 2, "test(/^a_cluster_heals_/)", "1", "10"),
+        simulation("sim-quick", &[Quick, Release], 1, "test(/^a_cluster_heals_/)", "1", "10"),
         // In this seed and in the scripted cases, a replica has missed a restore or commits.
         simulation("sim-missed", &[Quick], 1, &format!("test(/^a_cluster_heals_/) | {scripted}"), "14", "1"),
         // `make test` runs this beside the tests on Kubernetes.
@@ -86,10 +86,14 @@ fn faults() -> Vec<Part> {
 
 /// These modules need PostgreSQL 17.
 const NEED_17: &str = "test(/^(incremental|lives|consumers::copies)::/)";
-/// CI has no time for these modules.
-const LONG_MODULES: &str = "binary(=streams) & (
-      test(/^(mirror|losses|imports|killed|damage|encryption|local_failures|mutations|limits)::/) | test(/^faults::a_fault_of_/))
-    | binary(=agent) & test(/^(imports|health|migrations|masking|scripts|origins|rewind_wal|lowering)::/)";
+/// CI has time only for these modules, which cover backups, restores and failovers.
+const MAIN_MODULES: &str = "binary(=verification) & test(/^(restore|prune|dumps)::/)
+    | binary(=streams) & (
+        test(/^(backups|bounded|by_hand|commands|early_ends|encrypted_wal|failures|hostile|interrupted)::/)
+        | test(/^(objects|realistic|recoveries|retention|slots|stores|wal_archive|wire)::/))
+    | binary(=agent) & (
+        test(/^(access|admission|divergence|failsafe|fencing|in_place|last_copy|obstacles)::/)
+        | test(/^(old_data|pair|restores|serving|settings|switchover|timelines)::/))";
 
 #[rustfmt::skip]
 fn with_servers() -> Vec<Part> {
@@ -107,9 +111,9 @@ fn with_servers() -> Vec<Part> {
     let (in_libraries, released) = ("kind(lib) & test(/::with_postgres::/) - test(/::(slow|on_request)_/)", "binary(=streams) & test(/^released::/)");
     vec![
         served("with-postgres", &[More, Release], 3, ("--lib", Included), in_libraries).reading_pages(),
-        served("servers", &[More, Release], 15, SERVERS, &format!("{servers} - ({LONG_MODULES})")).reading_pages(),
-        served("servers-long", &[Release], 15, SERVERS, &format!("({servers}) & ({LONG_MODULES})")).reading_pages(),
-        served("postgres-17", &[More, Release], 3, SERVERS, with_17).with("postgres-17.sh"),
+        served("servers", &[More, Release], 8, SERVERS, MAIN_MODULES).reading_pages(),
+        served("servers-long", &[Release], 25, SERVERS, &format!("({servers}) - ({MAIN_MODULES})")).reading_pages(),
+        served("postgres-17", &[Release], 3, SERVERS, with_17).with("postgres-17.sh"),
         served("serving-17", &[Release], 10, ALL_OF_AGENT, "binary(=agent) & test(serving::)").with("postgres-17.sh"),
         served("lives", &[Release], 5, ALL_OF_AGENT, "binary(=agent) & test(/^lives::/)").with("postgres-17.sh").variable("PGHERD_LIVES", "10"),
         served("released", &[Release], 4, ALL_OF_BACKUPS, released).needs("samples").on(Shared)
@@ -134,24 +138,20 @@ fn with_servers() -> Vec<Part> {
 fn on_kubernetes() -> Vec<Part> {
     let main = "test(/^alone::failover_required::/) | test(/^together::backup_restore::/) | test(/^together::replica_from_backup::/)";
     let manual = "test(/^together::manual::/)";
-    let more = "test(/^together::plugin::/) | test(/^together::platforms::check_names_/) | test(/^together::platforms::manifests_checked::/)
-        | test(/^together::platforms::routing::clients_follow_a_failover_/) | test(/^together::restore_in_place::a_running_cluster_/)";
     // The first needs a feature gate of the API server, the second the nodes' folders, and the others a way from the pods to the test.
     let embedded = "test(/^together::(job_pods::a_container_beside_|platforms::volumes::a_test_restore_|azure::|google::)/)";
-    let others = format!("not ({main} | {manual} | {more} | {embedded} | test(/^(gitops|together::version_19)::/) | test(/::on_request_/))");
+    let others = format!("not ({main} | {manual} | {embedded} | test(/^(gitops|together::version_19)::/) | test(/::on_request_/))");
     let each_version = format!("{main} | test(/^alone::create::/)
         | test(/^together::(restore_in_place|restore_on_create|incremental|verification|scripts)::/)");
     let to_19 = "test(/^together::version_19::/) | test(/^together::extensions::a_vector_/)";
     vec![
         command("charts", &[Main, Release], 1, "make chart-check").needs("cluster-up").on(Shared),
-        e2e("e2e-main", &[Main, Release], 4, LOCAL, main),
+        e2e("e2e-main", &[Main, Release], 6, LOCAL, main),
         fault_part("faults-main", &[Main], 3, "pods-deleted-in-turn-off power-cut-single"),
-        e2e("manual", &[More, Release], 3, LOCAL, manual).needs("load-former load-pgvector").reading_pages(),
-        e2e("e2e-more", &[More, Release], 5, LOCAL, more).needs("load-former load-pgvector"),
-        fault_part("faults-more", &[More], 4, "agent-stopped primary-isolated rollout power-cut-off"),
+        e2e("manual", &[Release], 5, LOCAL, manual).needs("load-former load-pgvector").reading_pages(),
         command("crds", &[Release], 2, "make crds-e2e").needs("cluster-up").on(Shared),
         command("foreign", &[Release], 1, "e2e/checks/foreign.sh").needs("cluster-up").with(LOCAL).on(Shared),
-        e2e("e2e", &[Release], 95, LOCAL, &others).needs(ALL_IMAGES),
+        e2e("e2e", &[Release], 100, LOCAL, &others).needs(ALL_IMAGES),
         e2e("e2e-embedded", &[Release], 6, EMBEDDED, embedded).needs("stores"),
         e2e("gitops", &[Release], 15, LOCAL, "test(/^gitops::/)").needs("load-pooler").with("argocd.sh"),
         e2e("e2e-15", &[Release], 15, LOCAL, &each_version).variable(VERSION, "15").needs("load-pooler"),
