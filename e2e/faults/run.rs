@@ -32,7 +32,7 @@ use crate::{
     object_store,
     phases::Phases,
     report::{self, FaultResult, Verdict},
-    scene::{Scene, claim},
+    scene::{Scene, claim, count_restarts},
     shortages,
 };
 
@@ -49,6 +49,8 @@ pub(crate) enum Workload {
 const APPENDERS: u32 = 3;
 /// Rows that must be acknowledged before and after a fault.
 const ROWS: u64 = 100;
+/// After so many restarts, the kubelet delays the next one by 40 seconds or more. A new cluster takes less time.
+const MAX_RESTARTS: i32 = 3;
 
 /// A Kubernetes without faults, with the operator.
 pub(crate) async fn prepare() -> Result<()> {
@@ -162,6 +164,9 @@ async fn begin(
     if let Ok(PostgresCluster { spec: PostgresClusterSpec { storage, .. }, .. }) = cluster.object().await
         && (mode == Mode::Former || storage.auto_grow.is_some() || storage.size != mode.size())
     {
+        remove_cluster(&cluster).await?;
+    }
+    if count_restarts(&cluster).await?.iter().any(|(_, count)| *count >= MAX_RESTARTS) {
         remove_cluster(&cluster).await?;
     }
     if mode.disks().is_some() {

@@ -62,6 +62,19 @@ pub(crate) fn postmasters(namespace: &str) -> Result<BTreeSet<u32>> {
     Ok(containers::observe(namespace)?.iter().flat_map(|container| container.pids(&[Kind::Postmaster])).collect())
 }
 
+/// How often the containers of the instances were restarted, by pod.
+pub(crate) async fn count_restarts(cluster: &Cluster) -> Result<Vec<(String, i32)>> {
+    let pods = cluster.pods().await?.into_iter();
+    let mut all: Vec<_> = pods
+        .map(|pod| {
+            let statuses = pod.status.and_then(|status| status.container_statuses).unwrap_or_default();
+            (pod.metadata.name.unwrap_or_default(), statuses.iter().map(|container| container.restart_count).sum())
+        })
+        .collect();
+    all.sort();
+    Ok(all)
+}
+
 impl Scene {
     pub(crate) async fn new(
         cluster: Cluster,
@@ -239,15 +252,7 @@ impl Scene {
 
     /// How often the containers of the instances were restarted, by pod.
     pub(crate) async fn restarts(&self) -> Result<Vec<(String, i32)>> {
-        let pods = self.cluster.pods().await?.into_iter();
-        let mut all: Vec<_> = pods
-            .map(|pod| {
-                let statuses = pod.status.and_then(|status| status.container_statuses).unwrap_or_default();
-                (pod.metadata.name.unwrap_or_default(), statuses.iter().map(|container| container.restart_count).sum())
-            })
-            .collect();
-        all.sort();
-        Ok(all)
+        count_restarts(&self.cluster).await
     }
 
     /// Does the work, and afterwards claims that neither the primary nor its term changed, and neither a container nor a PostgreSQL
