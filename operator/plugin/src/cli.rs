@@ -174,8 +174,10 @@ pub(crate) enum Verb {
         #[arg(long)]
         delete_volumes: bool,
     },
-    /// Get back the data of an earlier time, in a new cluster or in place
-    #[command(after_help = "Example:\n  kubectl pgherd restore shop --to 10:21 --into shop-copy")]
+    /// Get back the data of an earlier time, in a new cluster, in place, or for one database
+    #[command(
+        after_help = "Examples:\n  kubectl pgherd restore shop --to 10:21 --into shop-copy\n  kubectl pgherd restore shop --to 10:21 --database app"
+    )]
     Restore(Restore),
     /// List what was dropped or deleted, or open the database as it was before that
     #[command(after_help = "Examples:\n  kubectl pgherd look shop\n  kubectl pgherd look shop --before last")]
@@ -261,6 +263,12 @@ pub(crate) struct Restore {
     /// The new cluster's name [default: NAME-HHMM]
     #[arg(long, value_name = "NEW", conflicts_with = "in_place", value_parser = parse_name)]
     pub into: Option<String>,
+    /// Set only this database back, to a time or an id. The present one stays as DATABASE_replaced
+    #[arg(long, conflicts_with_all = ["in_place", "into", "let_postgres_try"])]
+    pub database: Option<String>,
+    /// Make the copy even if pgherd finds a break in the WAL. It opens only if PostgreSQL reaches the target
+    #[arg(long, conflicts_with = "in_place")]
+    pub let_postgres_try: bool,
 }
 
 #[derive(Debug, Args)]

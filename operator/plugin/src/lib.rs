@@ -99,7 +99,10 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
         Some(Verb::Rebuild { change, pod, delete_volumes }) => {
             rebuild::run(session.await?, change, pod, *delete_volumes).await
         }
-        Some(Verb::Restore(call)) => restore::run(session.await?, call).await,
+        Some(Verb::Restore(call)) => match &call.database {
+            Some(database) => look::set_back(session.await?, call, database).await,
+            None => restore::run(session.await?, call).await,
+        },
         Some(Verb::Dumps(call)) => verbs::dumps::run(session.await?, call).await,
         Some(Verb::Look(call)) => look::run(session.await?, call).await,
         Some(Verb::Undo(call)) => look::run(session.await?, &call.to_look()?).await,

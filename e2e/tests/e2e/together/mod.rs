@@ -47,6 +47,7 @@ mod retirement;
 mod roles;
 mod scale;
 mod scripts;
+mod set_back;
 mod stuck_backups;
 mod subscription;
 mod tablespaces;

@@ -18,6 +18,7 @@ mod undo;
 mod with_postgres;
 
 use self::open::Moment;
+pub(crate) use self::undo::set_back::run as set_back;
 use super::psql;
 use crate::{
     api::CLUSTERS,

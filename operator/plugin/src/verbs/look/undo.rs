@@ -3,7 +3,7 @@
 //! if it knows of no damage that is left and of no later write that it has reversed. It saves what it overwrites, for `take_back`.
 //!
 //! `drops` brings back objects, and `rows` repairs tables that still exist. If that is impossible, because the database is gone or
-//! the names are in use again, `database` restores the whole database.
+//! the names are in use again, `database` restores the whole database. `set_back` does that for any moment, and swaps it in.
 
 mod announce;
 mod database;
@@ -14,6 +14,7 @@ mod record;
 pub(super) mod repair;
 mod report;
 mod rows;
+pub(super) mod set_back;
 pub(super) mod take_back;
 mod unlogged;
 mod verdict;
@@ -62,14 +63,7 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value, entry: 
         Some(copy) => Some(find_instances(session, copy, &cluster).await?.0),
         None => None,
     };
-    let shown = Cell::new(None::<Instant>);
-    let progress = |step: &str| {
-        if shown.get().is_some_and(|time| time.elapsed() < PROGRESS_INTERVAL) {
-            return Ok(());
-        }
-        shown.set(Some(Instant::now()));
-        session.say_step(step)
-    };
+    let progress = limit_progress(session);
     let rescue = Rescue { later: later.as_ref(), ..Rescue::new(PREFIX, &from, &into, &progress) };
     let explain = |error| explain_failure(session, call, error);
     let mut undo = wait::limit(session, Undo::prepare(&rescue, &accident, call.merge)).await.map_err(explain)?;
@@ -90,6 +84,18 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value, entry: 
         announce::announce(session, &cluster, "Undone", &what, &outcome.tables).await;
     }
     report::finish(session, call, &accident, &undo, &outcome)
+}
+
+/// Shows a step, unless it has just shown another one.
+fn limit_progress(session: &Session) -> impl Fn(&str) -> Result<()> {
+    let shown = Cell::new(None::<Instant>);
+    move |step| {
+        if shown.get().is_some_and(|time| time.elapsed() < PROGRESS_INTERVAL) {
+            return Ok(());
+        }
+        shown.set(Some(Instant::now()));
+        session.say_step(step)
+    }
 }
 
 fn explain_failure(session: &Session, call: &Look, error: Error) -> Error {

@@ -12,7 +12,6 @@ use crate::{
 /// The primaries of the copy and of the running cluster.
 pub(crate) fn choose_pods<'a>(copy: &'a Value, cluster: &'a Value) -> Result<(&'a str, &'a str)> {
     let (copy_name, name) = (copy.name(), cluster.name());
-    let is_migrating = ["Copying", "Following", "Leading"].contains(&cluster.text("status.migration.phase"));
     Err(Error::Refused(match (copy.given("status.primary"), cluster.given("status.primary")) {
         _ if copy_name == name || copy.at("spec.bootstrap.recovery").is_null() => {
             format!("{copy_name} is no restored copy of {name}.")
@@ -31,11 +30,27 @@ pub(crate) fn choose_pods<'a>(copy: &'a Value, cluster: &'a Value) -> Result<(&'
         _ if copy.at("status.systemId") != cluster.at("status.systemId") => {
             format!("{copy_name} is a copy of another database system than {name}.")
         }
-        _ if is_migrating => format!("{name} is being migrated, and a new table would stop the replication."),
-        (Some(from), Some(into)) => return Ok((from, into)),
+        (Some(from), Some(into)) => return refuse_migration(cluster).map(|()| (from, into)),
         (None, _) => format!("{copy_name} has no primary."),
         (_, None) => format!("{name} has no primary."),
     }))
+}
+
+pub(crate) fn refuse_migration(cluster: &Value) -> Result<()> {
+    if ["Copying", "Following", "Leading"].contains(&cluster.text("status.migration.phase")) {
+        let name = cluster.name();
+        return Err(Error::Refused(format!("{name} is being migrated, and a new table would stop the replication.")));
+    }
+    Ok(())
+}
+
+/// Like [`require_room`], but a whole database is too large to risk on a primary whose free space is unknown.
+pub(crate) fn require_known_room(cluster: &Value, bytes: i64) -> Result<()> {
+    let primary = cluster.text("status.primary");
+    if find_free_bytes(cluster.member(primary)).is_none() {
+        return Err(Error::Refused(format!("the status does not say how much room {primary} has. Try again later.")));
+    }
+    require_room(cluster, bytes)
 }
 
 /// `bytes` is the size of what comes back. It is written three times: into the stage, into the table, and into the WAL.
@@ -96,5 +111,13 @@ mod tests {
     fn each_instance_needs_room_for_three_times_the_rows() {
         require_room(&cluster(), 66).unwrap();
         assert!(require_room(&cluster(), 67).unwrap_err().to_string().contains("need 201 B on the volume of shop-0"));
+    }
+
+    #[test]
+    fn a_whole_database_needs_room_that_is_known() {
+        require_known_room(&cluster(), 66).unwrap();
+        assert!(require_known_room(&cluster(), 67).is_err());
+        let silent = with(cluster(), "status.members", json!([{"pod": "shop-0"}]));
+        assert!(require_known_room(&silent, 1).unwrap_err().to_string().contains("how much room shop-0 has"));
     }
 }

@@ -27,14 +27,19 @@ pub(crate) struct Transaction {
 
 impl Transaction {
     pub(crate) async fn begin(server: &impl Server, connection: &str) -> Result<Self> {
+        let mut transaction = Self::begin_without_sandbox(server, connection).await?;
+        let values = render_statements(&PORTABLE_VALUES);
+        transaction.execute(&[&values, sandbox::OPEN, include_str!("restore.sql")].concat()).await?;
+        Ok(transaction)
+    }
+
+    /// This one does not wait for another rescue in the same database. It has no functions to call, and can't be committed.
+    pub(crate) async fn begin_without_sandbox(server: &impl Server, connection: &str) -> Result<Self> {
         let program = ["psql", "-qAtX", "--set=ON_ERROR_STOP=1", "--set=SHOW_CONTEXT=never", "-d", connection];
         let mut psql = server.start(&program, Some(Stdio::piped()))?;
         let output = psql.stdout.take().ok_or_else(|| failed_to_run(io::ErrorKind::BrokenPipe.into()))?;
         let mut transaction = Self { server: server.name().to_owned(), psql, output: BufReader::new(output) };
-        let values = render_statements(&PORTABLE_VALUES);
-        transaction
-            .execute(&[include_str!("begin.sql"), &values, sandbox::OPEN, include_str!("restore.sql")].concat())
-            .await?;
+        transaction.execute(include_str!("begin.sql")).await?;
         Ok(transaction)
     }
 
@@ -85,7 +90,7 @@ impl Transaction {
     }
 
     /// The statements must print one line of JSON.
-    async fn ask<T: DeserializeOwned>(&mut self, statements: &str) -> Result<T> {
+    pub(crate) async fn ask<T: DeserializeOwned>(&mut self, statements: &str) -> Result<T> {
         self.send(format!("{statements};\n").as_bytes()).await?;
         let mut line = String::new();
         if self.output.read_line(&mut line).await.map_err(failed_to_run)? == 0 {

@@ -3,6 +3,7 @@
 
 use std::process::Stdio;
 
+use super::drops::describe_lost_rows;
 use crate::{
     error::{Error, Result},
     exec::{Server, describe_failure, failed_to_run},
@@ -34,21 +35,25 @@ pub(super) struct NewDatabase {
 }
 
 impl NewDatabase {
-    /// It gets the `wanted` name, unless that is `in_use`. `obstacle` begins the explanation then.
-    pub(super) fn plan(past: &Catalog, wanted: &str, in_use: &[&str], obstacle: &str) -> Result<Self> {
+    pub(super) fn new(past: &Catalog, name: &str) -> Result<Self> {
         let (creation, properties) = past
             .own_entries
             .split_first()
             .ok_or_else(|| Error::Failed("The output of pg_dump lacks the database.".to_owned()))?;
-        let mut database = Self {
-            name: wanted.to_owned(),
+        Ok(Self {
+            name: name.to_owned(),
             explanation: None,
             renames: Vec::new(),
             former_name: past.database.name.clone(),
             creation: creation.clone(),
             properties: properties.iter().map(|entry| entry.definition.as_str()).collect(),
             has_large_objects: past.database.has_large_objects,
-        };
+        })
+    }
+
+    /// It gets the `wanted` name, unless that is `in_use`. `obstacle` begins the explanation then.
+    pub(super) fn plan(past: &Catalog, wanted: &str, in_use: &[&str], obstacle: &str) -> Result<Self> {
+        let mut database = Self::new(past, wanted)?;
         if in_use.contains(&wanted) {
             let (restored, damaged) = (name_beside(wanted, "restored", in_use), name_beside(wanted, "damaged", in_use));
             let rename =
@@ -85,21 +90,32 @@ impl NewDatabase {
         origin: &str,
         content: Transaction,
     ) -> Result<Transaction> {
+        self.complete(rescue, origin, content).await?;
+        let name = quote_name(&self.name);
+        let opening = self.build_opening(&name)?;
+        let mut naming = Transaction::begin(rescue.into, &rescue.name_connection("postgres")).await?;
+        naming.execute(&format!("ALTER DATABASE {} RENAME TO {name}; {opening}", rescue.name)).await?;
+        Ok(naming)
+    }
+
+    /// Commits the `content`, and adds the large objects. The database stays closed.
+    pub(super) async fn complete(
+        &self,
+        rescue: &Rescue<'_, impl Server>,
+        origin: &str,
+        content: Transaction,
+    ) -> Result<()> {
         content.commit().await?;
         if self.has_large_objects {
             (rescue.progress)("copying the large objects")?;
             copy_large_objects(rescue, origin).await?;
         }
-        let name = quote_name(&self.name);
-        let properties = self.rename(&self.properties, &name)?;
-        let mut naming = Transaction::begin(rescue.into, &rescue.name_connection("postgres")).await?;
-        naming
-            .execute(&format!(
-                "ALTER DATABASE {} RENAME TO {name}; ALTER DATABASE {name} CONNECTION LIMIT -1; {properties}",
-                rescue.name
-            ))
-            .await?;
-        Ok(naming)
+        Ok(())
+    }
+
+    /// The statements that open the database, and give it its grants and settings. `name` is as SQL writes it.
+    pub(super) fn build_opening(&self, name: &str) -> Result<String> {
+        Ok(format!("ALTER DATABASE {name} CONNECTION LIMIT -1; {}", self.rename(&self.properties, name)?))
     }
 
     fn rename(&self, sql: &str, name: &str) -> Result<String> {
@@ -107,8 +123,15 @@ impl NewDatabase {
     }
 }
 
+/// Sentences about what the new database will lack.
+pub(super) fn list_lost_parts(past: &Catalog) -> Vec<String> {
+    let subscriptions =
+        past.database.subscriptions.iter().map(|name| format!("The subscription {name} does not come back."));
+    past.database.tables.iter().filter_map(describe_lost_rows).chain(subscriptions).collect()
+}
+
 /// Such as `app_restored`, or `app_restored_2` if that is in use.
-fn name_beside(name: &str, word: &str, in_use: &[&str]) -> String {
+pub(super) fn name_beside(name: &str, word: &str, in_use: &[&str]) -> String {
     let build = |number: usize| {
         let suffix = if number == 1 { format!("_{word}") } else { format!("_{word}_{number}") };
         format!("{}{suffix}", &name[..name.floor_char_boundary(NAME_BYTES - suffix.len())])

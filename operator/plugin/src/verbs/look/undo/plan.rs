@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use super::{
-    database::NewDatabase,
+    database::{NewDatabase, list_lost_parts},
     drops::{self, Drops, Restorable},
     migrations,
     record::{Record, RecordedUndo},
@@ -161,10 +161,7 @@ impl Undo {
         );
         let mut left: Vec<String> = (!target.renames.is_empty()).then_some(beside).into_iter().collect();
         left.extend(accident.describe_missed_writes());
-        left.extend(past.database.tables.iter().filter_map(drops::describe_lost_rows));
-        left.extend(
-            past.database.subscriptions.iter().map(|name| format!("The subscription {name} does not come back.")),
-        );
+        left.extend(list_lost_parts(past));
         // A database beside the damaged one repairs nothing there, so a later undo must begin anew.
         let marked = accident.losses.iter().filter(|_| target.renames.is_empty());
         Self {

@@ -1,0 +1,130 @@
+//! The database that is to be replaced, and what forbids that. It changes nothing.
+
+use std::collections::BTreeMap;
+
+use pgherd_core::postgres::roles::is_reserved_database;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::{
+    error::{Error, Result},
+    exec::Server,
+    verbs::look::{
+        join_names,
+        rescue::{ask, transaction::Transaction},
+        undo::database::name_beside,
+    },
+};
+
+const OBSTACLES: &str = include_str!("obstacles.sql");
+/// The owner of a database can create a schema with that name too.
+const IS_MIGRATING: &str = "SELECT to_jsonb(EXISTS (SELECT FROM pg_namespace JOIN pg_roles r ON r.oid = nspowner \
+    WHERE nspname = 'pgherd_migration' AND rolsuper))";
+
+/// What `databases.sql` says about each database.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Listed {
+    oid: i64,
+    is_open: bool,
+    /// Its owner, grants and settings, in a form that is only good for a comparison.
+    pub properties: Value,
+}
+
+pub(super) async fn list_all(server: &impl Server) -> Result<BTreeMap<String, Listed>> {
+    ask(server, "postgres", include_str!("databases.sql"), &[]).await
+}
+
+/// The error has the names that the user can give instead.
+pub(super) fn take_open(mut databases: BTreeMap<String, Listed>, name: &str) -> std::result::Result<Listed, String> {
+    databases.retain(|name, database| database.is_open && !is_reserved_database(name));
+    databases.remove(name).ok_or_else(|| match databases.into_keys().collect::<Vec<_>>().as_slice() {
+        [] => "none".to_owned(),
+        names => join_names(names),
+    })
+}
+
+/// It holds pgherd's own objects, and the swap needs it for its session.
+pub(crate) fn refuse_reserved(database: &str) -> Result<()> {
+    if is_reserved_database(database) {
+        return Err(Error::Refused(format!(
+            "--database {database:?} is no database of an application. Name another one, or set the whole cluster back with --in-place."
+        )));
+    }
+    Ok(())
+}
+
+pub(crate) struct Present {
+    pub name: String,
+    pub(super) oid: i64,
+    pub(super) properties: Value,
+    /// The names of all databases of the cluster.
+    names_in_use: Vec<String>,
+}
+
+/// The answer of `obstacles.sql`.
+#[derive(Deserialize)]
+struct Obstacles {
+    slots: Vec<String>,
+    subscriptions: Vec<String>,
+    prepared: Vec<String>,
+}
+
+impl Present {
+    /// Refuses a database that the primary does not have, or that can't be replaced.
+    pub(crate) async fn inspect(primary: &impl Server, name: &str) -> Result<Self> {
+        refuse_reserved(name)?;
+        let databases = list_all(primary).await?;
+        let names_in_use = databases.keys().cloned().collect();
+        let Listed { oid, properties, .. } = take_open(databases, name).map_err(|others| {
+            Error::Refused(format!(
+                "--database {name:?} names no database that accepts connections. The cluster has {others}. \
+                 To bring back a dropped database, use undo."
+            ))
+        })?;
+        if ask(primary, name, IS_MIGRATING, &[]).await? {
+            return Err(Error::Refused(format!(
+                "the database {name} is part of a migration. Remove spec.migration from the new cluster first."
+            )));
+        }
+        let present = Self { name: name.to_owned(), oid, properties, names_in_use };
+        present.refuse_obstacles(primary).await?;
+        Ok(present)
+    }
+
+    /// The name that it has after the swap.
+    pub(crate) fn name_replaced(&self) -> String {
+        name_beside(&self.name, "replaced", &self.names_in_use.iter().map(String::as_str).collect::<Vec<_>>())
+    }
+
+    /// A replica can have slots of its own.
+    pub(super) async fn refuse_obstacles(&self, server: &impl Server) -> Result<()> {
+        self.judge(&ask(server, "postgres", &self.build_question(), &[]).await?, server.name())
+    }
+
+    /// The same inside the transaction of the swap.
+    pub(super) async fn refuse_new_obstacles(&self, swap: &mut Transaction) -> Result<()> {
+        self.judge(&swap.ask(&self.build_question()).await?, "the primary")
+    }
+
+    fn build_question(&self) -> String {
+        format!("\\set oid {}\n{OBSTACLES}", self.oid)
+    }
+
+    /// All of these belong to the database's OID, so they would silently stay with the replaced database.
+    fn judge(&self, obstacles: &Obstacles, server: &str) -> Result<()> {
+        let kinds = [
+            (&obstacles.slots, "replication slots", "Drop them first. Their consumers must begin anew afterwards."),
+            (&obstacles.subscriptions, "subscriptions", "Drop them first, and create them again afterwards."),
+            (&obstacles.prepared, "prepared transactions", "Commit them or roll them back first."),
+        ];
+        match kinds.into_iter().find(|(names, ..)| !names.is_empty()) {
+            Some((names, kind, advice)) => Err(Error::Refused(format!(
+                "the database {} has {kind} on {server}: {}. {advice}",
+                self.name,
+                join_names(names)
+            ))),
+            None => Ok(()),
+        }
+    }
+}

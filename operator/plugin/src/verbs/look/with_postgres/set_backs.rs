@@ -1,0 +1,239 @@
+//! `restore --database`: the application has the old or the new database, whatever happens.
+
+use std::{path::Path, process::Stdio};
+
+use pgherd_test_kit::realistic::{self, Contents};
+use tokio::process::Child;
+
+use super::{
+    postgres::{Postgres, hand_over, run, workspace},
+    site::{Shop, Site},
+};
+use crate::{
+    error::{Error, Result},
+    exec::Server,
+    verbs::look::{
+        rescue::Rescue,
+        undo::{
+            PREFIX,
+            set_back::{plan::SetBack, present::Present, swap::end_replica_sessions},
+        },
+    },
+};
+
+const DATABASES: &str = "SELECT string_agg(datname, ' ' ORDER BY datname) FROM pg_database WHERE NOT datistemplate";
+/// A table without a key shows rows that are loaded twice.
+const SMALL_SHOP: &str = "SET ROLE app; CREATE TABLE visits AS SELECT generate_series(1, 100) AS id";
+const LATER_WRITE: &str = "INSERT INTO visits VALUES (101)";
+const VISITS: &str = "SELECT count(*) FROM visits";
+
+/// A copy of the present moment.
+async fn open_look(site: &Site) -> Postgres {
+    let lsn = site.live.sql("SELECT pg_current_wal_insert_lsn()");
+    site.live.sql("SELECT pg_switch_wal() FROM pg_create_restore_point('test')");
+    site.open_look(&lsn).await
+}
+
+fn build_rescue<'a>(site: &'a Site, look: &'a Postgres) -> Rescue<'a, Postgres> {
+    Rescue::new(PREFIX, look, &site.live, &|_| Ok(()))
+}
+
+async fn set_back(site: &Site, look: &Postgres, database: &str) -> Result<SetBack> {
+    let rescue = build_rescue(site, look);
+    let mut plan = SetBack::prepare(&rescue, database).await?;
+    let loaded = plan.load(&rescue).await?;
+    plan.swap(&rescue, loaded).await.map(|_| plan)
+}
+
+/// An idle session in `shop`, as a pooler keeps one.
+async fn hold_session(server: &Postgres) -> Child {
+    let psql = Server::start(server, &["psql", "dbname=shop application_name=pooler"], Some(Stdio::piped())).unwrap();
+    await_held_sessions(server, "1").await;
+    psql
+}
+
+async fn await_held_sessions(server: &Postgres, number: &str) {
+    server.await_answer("SELECT count(*) FROM pg_stat_activity WHERE application_name = 'pooler'", number).await;
+}
+
+fn start_replica(primary: &Postgres, folder: &Path) -> Postgres {
+    hand_over(folder);
+    run(primary.client("pg_basebackup").args(["-R", "-N", "-c", "fast", "-D"]).arg(folder.join("replica")));
+    let settings = folder.join("replica/postgresql.auto.conf");
+    std::fs::write(&settings, std::fs::read_to_string(&settings).unwrap() + "max_prepared_transactions = 2\n").unwrap();
+    Postgres::on(folder, "replica")
+}
+
+fn assert_refused<T>(outcome: Result<T>, words: &str) {
+    let error = outcome.err();
+    assert!(matches!(&error, Some(Error::Refused(why)) if why.contains(words)), "{words}: {error:?}");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_database_goes_back_while_its_clients_keep_connecting() {
+    let site = Site::new().await;
+    let (before, look) = (site.live.dump(), open_look(&site).await);
+    site.live.sql("CREATE DATABASE shop_replaced ALLOW_CONNECTIONS false");
+    site.live.run("INSERT INTO visits DEFAULT VALUES; DROP SCHEMA crm CASCADE; ALTER DATABASE shop RESET ALL").await;
+    let _pooler = hold_session(&site.live).await;
+    // Each of these clients connects again as soon as its session ends, until this test's server is gone.
+    let again =
+        r#"while [ -S "$PGHOST/.s.PGSQL.$PGPORT" ]; do psql -qXc 'SELECT pg_sleep(600)' shop; done >/dev/null 2>&1"#;
+    let _clients = [(); 4].map(|()| Server::start(&site.live, &["/bin/sh", "-c", again], None).unwrap());
+    let sleepers = "SELECT string_agg(datname, ' ') FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
+    site.live.await_answer(sleepers, "shop shop shop shop").await;
+
+    let plan = set_back(&site, &look, "shop").await.unwrap();
+    site.live.dump().assert_same(&before, "the new database");
+    assert_eq!((plan.left.len(), plan.notes.len()), (0, 1), "{:?}", plan.left);
+    site.live.await_answer(sleepers, "shop shop shop shop").await;
+    await_held_sessions(&site.live, "0").await;
+    site.live.await_answer(DATABASES, "postgres shop shop_replaced shop_replaced_2").await;
+    assert_eq!(site.live.run(&format!("\\connect shop_replaced_2\n{VISITS}")).await, "3");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn the_sessions_of_a_replica_end_once_it_has_the_new_names() {
+    let (site, folder) = (Site::with(SMALL_SHOP).await, workspace());
+    let look = open_look(&site).await;
+    site.live.run(LATER_WRITE).await;
+    let replica = start_replica(&site.live, folder.path());
+    let _reader = hold_session(&replica).await;
+    replica.sql("SELECT pg_wal_replay_pause()");
+    let plan = set_back(&site, &look, "shop").await.unwrap();
+    let resume = async {
+        replica.await_answer("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1").await;
+        await_held_sessions(&replica, "1").await;
+        replica.sql("SELECT pg_wal_replay_resume()");
+    };
+    assert_eq!(tokio::join!(end_replica_sessions(&replica, &plan.present), resume).0.unwrap(), 1);
+    await_held_sessions(&replica, "0").await;
+    assert_eq!(replica.run(VISITS).await, "100");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn what_is_bound_to_the_database_is_refused_before_the_load_and_before_a_session_ends() {
+    let mut site = Site::with(SMALL_SHOP).await;
+    let look = open_look(&site).await;
+    site.live.stop("fast");
+    Postgres::start(&mut site.live, "-c wal_level=logical -c max_prepared_transactions=2");
+    let _pooler = hold_session(&site.live).await;
+    for (create, remove, words) in [
+        (
+            "SELECT pg_create_logical_replication_slot('feed', 'pgoutput')",
+            "SELECT pg_drop_replication_slot('feed')",
+            "has replication slots",
+        ),
+        (
+            "CREATE SUBSCRIPTION s CONNECTION '' PUBLICATION p WITH (connect = false, slot_name = NONE)",
+            "DROP SUBSCRIPTION s",
+            "has subscriptions",
+        ),
+        ("BEGIN; PREPARE TRANSACTION 'open'", "COMMIT PREPARED 'open'", "has prepared transactions"),
+    ] {
+        let rescue = build_rescue(&site, &look);
+        let mut plan = SetBack::prepare(&rescue, "shop").await.unwrap();
+        let loaded = plan.load(&rescue).await.unwrap();
+        site.live.run(create).await;
+        assert_refused(Present::inspect(&site.live, "shop").await, words);
+        assert_refused(plan.swap(&rescue, loaded).await, words);
+        site.live.run(remove).await;
+        site.live.await_answer(DATABASES, "postgres shop").await;
+        await_held_sessions(&site.live, "1").await;
+    }
+    site.live.run("CREATE SCHEMA pgherd_migration").await;
+    site.live.sql("CREATE DATABASE young");
+    for (database, words) in [
+        ("shop", "part of a migration"),
+        ("postgres", "no database of an application"),
+        ("template1", "no database of an application"),
+        ("shpo", "The cluster has shop, young."),
+        ("young", "at that moment. The cluster had shop."),
+    ] {
+        assert_refused(set_back(&site, &look, database).await, words);
+    }
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn after_an_error_or_an_interruption_the_old_database_is_whole_and_open() {
+    let extras = "CREATE MATERIALIZED VIEW share AS SELECT 1 / (count(*) - 101) FROM visits; GRANT TEMP ON DATABASE shop TO clerk";
+    let site = Site::with(&format!("{SMALL_SHOP}; {extras}; RESET ROLE; ALTER ROLE app LOGIN")).await;
+    let look = open_look(&site).await;
+    site.live.run(LATER_WRITE).await;
+    let assert_unchanged = async || {
+        site.live.await_answer(DATABASES, "postgres shop").await;
+        assert_eq!(site.live.run(&format!("\\connect shop app\n{VISITS}")).await, "101");
+    };
+
+    // The user declines after the load.
+    let rescue = build_rescue(&site, &look);
+    drop(SetBack::prepare(&rescue, "shop").await.unwrap().load(&rescue).await.unwrap());
+    assert_unchanged().await;
+
+    // This lock holds the swap up after its first rename.
+    site.live.sql("BEGIN; COMMENT ON DATABASE shop IS 'locked'; PREPARE TRANSACTION 'locker'");
+    let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%RENAME TO%'";
+    tokio::select! {
+        ended = set_back(&site, &look, "shop") => panic!("the swap did not wait: {:?}", ended.err()),
+        () = site.live.await_answer(waiting, "1") => {}
+    }
+    assert_unchanged().await;
+    site.live.sql("ROLLBACK PREPARED 'locker'");
+
+    site.live.run("DROP OWNED BY clerk; DROP ROLE clerk").await;
+    let _pooler = hold_session(&site.live).await;
+    let error = set_back(&site, &look, "shop").await.err().unwrap().to_string();
+    assert!(error.contains(r#"role "clerk" does not exist"#), "{error}");
+    assert_unchanged().await;
+    await_held_sessions(&site.live, "1").await;
+
+    // With the later row, the view can't be filled.
+    drop(look);
+    let error = set_back(&site, &open_look(&site).await, "shop").await.err().unwrap().to_string();
+    assert!(error.contains("division by zero"), "{error}");
+    assert_unchanged().await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_database_with_odd_names_keeps_its_owner_and_stays_closed_to_tenants() {
+    let (name, quoted) = (r#"it's "a=b"; \q :oid $$ ä"#, r#""it's ""a=b""; \q :oid $$ ä""#);
+    let create = format!(
+        "CREATE ROLE {quoted}; CREATE DATABASE {quoted} OWNER {quoted} CONNECTION LIMIT 7 ENCODING UTF8 TEMPLATE template0; \
+         ALTER ROLE {quoted} IN DATABASE {quoted} SET work_mem = '5MB'"
+    );
+    let site = Site::with(&format!("SET client_encoding = UTF8; {create}")).await;
+    let clients = |program: &str| site.live.client(program);
+    realistic::psql(&clients, name, "CREATE UNLOGGED TABLE cache ()").await.unwrap();
+    let look = open_look(&site).await;
+    let close = format!(
+        "CREATE ROLE pgherd_local ROLE app; REVOKE CONNECT ON DATABASE {quoted} FROM PUBLIC; \
+         GRANT CONNECT ON DATABASE {quoted} TO pgherd_local; CREATE TABLE later ()"
+    );
+    realistic::psql(&clients, name, &close).await.unwrap();
+
+    let plan = set_back(&site, &look, name).await.unwrap();
+    assert_eq!(plan.left, ["The rows that were written to public.cache don't come back, because it is unlogged."]);
+    let facts = "SELECT to_regclass('later'), pg_get_userbyid(datdba) = datname, datconnlimit, setconfig,
+        has_database_privilege('app', d.oid, 'CONNECT'), has_database_privilege('reader', d.oid, 'CONNECT')
+        FROM pg_database d JOIN pg_db_role_setting ON setdatabase = d.oid WHERE datname = current_database()";
+    assert_eq!(realistic::psql(&clients, name, facts).await.unwrap(), "|t|7|{work_mem=5MB}|t|f\n");
+}
+
+#[tokio::test]
+#[ignore = "slow"]
+async fn slow_the_realistic_fixture_goes_back_and_no_superuser_runs_its_code() {
+    let site = Site::with("").await;
+    let clients = |name: &str| site.live.client(name);
+    site.live.sql("DROP DATABASE shop");
+    realistic::load(&clients).await.unwrap();
+    let (before, look) = (Contents::read(&clients, &[]).await.unwrap(), open_look(&site).await);
+    site.live.run("DELETE FROM sales.payment; DROP TABLE attachment; ALTER DATABASE shop RESET timezone").await;
+    set_back(&site, &look, "shop").await.unwrap();
+    assert_eq!(before.compare(&Contents::read(&clients, &["shop_replaced"]).await.unwrap()), [""; 0]);
+    assert_eq!(realistic::list_superuser_runs(&clients).await.unwrap(), [""; 0]);
+}
