@@ -56,6 +56,8 @@ pub mod keys {
     pub const CERTIFICATES: &str = "pgherd.dev/certificates";
     /// Annotation on a PostgresCluster: the last undos as JSON. The plugin writes it, and shows it in `history`.
     pub const UNDOS: &str = "pgherd.dev/undos";
+    /// Annotation of a connection Secret: the keys that pgherd has added for the role's field `secret`, with commas between them.
+    pub const EXTRA_KEYS: &str = "pgherd.dev/extra-keys";
     /// Annotation on pods: the configuration that they are to read. A kubelet brings a changed ConfigMap at once to a pod that changes.
     pub const CONFIG: &str = "pgherd.dev/config";
     /// Annotation on pods: the images that the operator asked for, separated by commas. An admission policy may rewrite those in the spec.

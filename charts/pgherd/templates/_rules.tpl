@@ -39,6 +39,10 @@ and claims that it replaces: what belongs to a cluster goes with it, by owner re
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch, patch, delete]
+# A pooler on a lost node is marked as not ready, so that its Service sends no new clients there.
+- apiGroups: [""]
+  resources: [pods/status]
+  verbs: [patch]
 # More processor time or memory for a pod that runs.
 - apiGroups: [""]
   resources: [pods/resize]

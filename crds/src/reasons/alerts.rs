@@ -81,7 +81,7 @@ pub(super) const ALERTS: [(&str, &str, &str); 32] = [
     (
         "PostgresConnectionsNearlyUsedUp",
         "more than 90% of the connections are in use",
-        "add a [pooler](pooler.md), or raise `max_connections`",
+        "add a [pooler](pooler.md) in mode `Transaction`, or raise `max_connections`",
     ),
     (
         "PostgresTransactionOpen",

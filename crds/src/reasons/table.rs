@@ -306,7 +306,7 @@ reasons! {
     SessionRefused => NeedsYou, "PostgreSQL refuses pgherd's own session",
         "pgherd repairs the role and the database `postgres` within seconds. If the word stays, read why: `kubectl logs POD -c postgres`", "troubleshoot.md#postgresql-refuses-pgherd";
     ConnectionsTaken => NeedsYou, "all connections of an instance are taken, so it refuses new clients",
-        "make the applications' pools smaller, add a pooler, or raise `max_connections`: `kubectl edit pgc CLUSTER`", "troubleshoot.md#all-connections-are-taken";
+        "make the applications' pools smaller, add a pooler in mode `Transaction`, or raise `max_connections`: `kubectl edit pgc CLUSTER`", "troubleshoot.md#all-connections-are-taken";
     HousekeepingFailed => NeedsYou, "the primary serves, but pgherd can't make its own roles, or the application's role or database",
         "remove the cause that the message names, and pgherd tries again within about a minute: `kubectl pgherd psql CLUSTER`", "troubleshoot.md#pgherds-own-statements-fail";
     LocaleMissing => NeedsYou, "a database can't be opened because the image lacks its locale",
@@ -338,6 +338,8 @@ reasons! {
         "restore its Secret, or have pgherd create a new authority: `kubectl delete secret CLUSTER-ca CLUSTER-tls`";
     PoolerVulnerable => Notice, "a pooler runs a PgBouncer in which a client can act as another role",
         "set the pooler's `image` to one with PgBouncer 1.26.2 or later, or set its `mode` to `Session`";
+    PoolFull => Notice, "clients of a pooler have been waiting for a minute, because all connections of their pool are in use",
+        "end long transactions, use the mode `Transaction`, or raise `default_pool_size`: `kubectl edit pgc CLUSTER`", "pooler.md#the-size-of-the-pools";
     PoolerFailing => NeedsYou, "PgBouncer's pods don't become ready", "read their Events: `kubectl describe pod CLUSTER-pooler`";
     PoolerLoginFails => NeedsYou, "the poolers can't look up passwords, and restoring their role did not help",
         "remove the cause of PostgreSQL's error in the database `postgres`: `kubectl exec -it POD -c postgres -- psql`";

@@ -32,6 +32,8 @@ pub const VOLUMES_HAVE_ROOM: &str = "VolumesHaveRoom";
 pub const VOLUMES_STAY: &str = "VolumesStay";
 /// PgBouncer takes connections. Only there with `spec.pooler` or `spec.replicaPooler`.
 pub const POOLER_AVAILABLE: &str = "PoolerAvailable";
+/// No clients of a pooler have been waiting for a minute. A hint, and only there while it is False.
+pub const POOLS_HAVE_ROOM: &str = "PoolsHaveRoom";
 /// No pooler runs a PgBouncer with a known flaw that matters in its mode. A hint, and only there while it is False.
 pub const POOLER_SECURE: &str = "PoolerSecure";
 /// No part of the spec is left out or looks mistyped. Only there while it is False.

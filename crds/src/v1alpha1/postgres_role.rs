@@ -32,6 +32,7 @@ use super::{
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.clusterRef == oldSelf.clusterRef && has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)").message("clusterRef and name cannot be changed: make another PostgresRole"))]
+#[x_kube(validation = Rule::new("!has(self.secret) || !has(self.login) || self.login").message("secret needs a role that can log in: remove secret, or login: false"))]
 pub struct PostgresRoleSpec {
     /// The cluster.
     pub cluster_ref: ClusterReference,

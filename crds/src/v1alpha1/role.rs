@@ -1,5 +1,7 @@
 //! Who may log in, and to which databases: the same block in `PostgresCluster.spec.roles` and in a `PostgresRole`.
 
+use std::collections::BTreeMap;
+
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -39,6 +41,35 @@ pub struct RoleDefinition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub valid_until: Option<String>,
+    /// Where the role's connection Secrets lead, and which further keys they have. With this field they also get the key
+    /// `direct-uri`, which never leads through a pooler.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<RoleSecret>,
+}
+
+/// The content of a role's connection Secrets.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RoleSecret {
+    /// Where the keys lead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub via: Option<SecretRoute>,
+    /// Further keys, such as `DATABASE_URL: "{uri}&connect_timeout=5"`. A placeholder names another key of the Secret.
+    /// `{username-escaped}`, `{password-escaped}` and `{dbname-escaped}` are escaped for a URI, and `{{` is a literal brace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxProperties" = 50))]
+    pub extra_keys: Option<BTreeMap<String, String>>,
+}
+
+/// Where the keys of a connection Secret lead. `Primary`: to the instances. `Pooler`: to `spec.pooler`, and the keys for readers to
+/// `spec.replicaPooler`, as soon as that pooler is ready. Default: `Primary`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum SecretRoute {
+    /// To the Services of the instances.
+    #[default]
+    Primary,
+    /// To the Services of the poolers.
+    Pooler,
 }
 
 /// Who controls the password. `Managed`: pgherd replaces any password that is not the Secret's, within ten minutes and
@@ -58,6 +89,8 @@ pub enum PasswordPolicy {
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!self.name.startsWith('pg_') && self.name != 'pgherd_replication' && self.name != 'public' && self.name != 'none'").message("name must not be pgherd_replication, public, none or begin with pg_: these names are reserved"))]
 #[x_kube(validation = Rule::new("self.name != 'postgres' || has(self.passwordSecretRef)").message("the role postgres needs passwordSecretRef: with it the superuser may log in over TLS"))]
+#[x_kube(validation = Rule::new("!has(self.secret) || !has(self.login) || self.login").message("secret needs a role that can log in: remove secret, or login: false"))]
+#[x_kube(validation = Rule::new("!has(self.secret) || !has(self.secret.via) || self.secret.via != 'Pooler' || !(self.name == 'postgres' || (has(self.superuser) && self.superuser) || (has(self.replication) && self.replication))").message("the pooler admits no superuser and no role with replication: remove secret.via"))]
 pub struct ClusterRole {
     /// The role's name in PostgreSQL. `postgres` lets the superuser log in over the network, by the password of `passwordSecretRef`.
     #[x_kube(validation = Rule::new("!self.contains('\\n') && !self.contains('\\r') && !self.contains('\\t')").message("name must not have line breaks or tabs"))]

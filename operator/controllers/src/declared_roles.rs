@@ -5,7 +5,7 @@ use pgherd_crds::{
     PostgresClusterSpec, PostgresRoleSpec, names,
     v1alpha1::{
         postgres_cluster::LocaleProvider,
-        role::{ClusterRole, DatabaseAccess, PasswordPolicy, RoleDatabase, RoleDefinition},
+        role::{ClusterRole, DatabaseAccess, PasswordPolicy, RoleDatabase, RoleDefinition, RoleSecret},
     },
 };
 
@@ -23,6 +23,8 @@ pub struct Declared {
     pub password_secret: Option<String>,
     /// The connection Secrets; none for a role that can't log in.
     pub secrets: Vec<ConnectionSecret>,
+    /// Where they lead, and which further keys they have.
+    pub secret_settings: Option<RoleSecret>,
 }
 
 /// How an application connects to one database.
@@ -117,6 +119,7 @@ fn declare(cluster: &str, name: &str, definition: &RoleDefinition, ordinary: boo
         .map(|(index, database)| ConnectionSecret { name: name_secret(cluster, name, index, &database), database });
     Declared {
         password_secret: definition.password_secret_ref.as_ref().map(|reference| reference.name.clone()),
+        secret_settings: definition.secret.clone(),
         secrets: if logs_in { secrets.collect() } else { Vec::new() },
         wanted: WantedRole {
             name: name.to_owned(),

@@ -24,6 +24,7 @@ pub mod backup;
 pub mod backup_schedule;
 pub mod clock;
 pub mod condition;
+pub mod connection_secret;
 pub mod context;
 mod control_loop;
 pub mod crd_check;

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{
+    connection_secret::SecretShape,
     kubernetes::{pins::build_pin_patch, register::build_lease},
     pod::ids::are_assigned,
     postgres_cluster::{
@@ -150,8 +151,11 @@ fn add_cluster(
             live,
         })?;
     let (no_data, app) = (Default::default(), AppRole::new("placeholder".to_owned()));
-    let secrets =
-        [build_ca_secret(cluster, &no_data), build_tls_secret(cluster, &no_data), build_app_secret(cluster, &app, "")];
+    let secrets = [
+        build_ca_secret(cluster, &no_data),
+        build_tls_secret(cluster, &no_data),
+        build_app_secret(cluster, &app, "", &SecretShape::default()),
+    ];
     let lease = build_lease(&cluster.owner, &cluster.pods.labels, &cluster.timings)?;
     objects.extend(secrets.iter().map(|secret| json!(secret)));
     objects.extend([json!(lease), json!(account), json!(role), json!(role_binding), json!(config_map)]);

@@ -7,6 +7,7 @@
 pub mod agent_api;
 pub mod backup;
 pub mod cluster;
+pub mod pooling;
 pub mod postgres;
 pub mod quantity;
 pub mod stored_time;

@@ -17,7 +17,10 @@ use pgherd_crds::{
 };
 use serde_json::Value;
 
-pub(crate) use self::{advice::Loss, hints::describe_missing_backups};
+pub(crate) use self::{
+    advice::Loss,
+    hints::{describe_missing_backups, describe_waits},
+};
 use self::{
     advice::{NO_OPERATOR, advise, find_last_resort},
     causes::{find_in_members, is_cause},

@@ -22,12 +22,12 @@ pub struct Pooler {
     /// When a client's connection to PostgreSQL is free for the next one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<PoolMode>,
-    /// In mode `Transaction`: whether the session is reset before the next client gets it. With `false` the pooler is about twice as fast,
+    /// In mode `Transaction`: whether the session is reset before the next client gets it. With `false` short transactions are faster,
     /// but a client can see the settings, the role and the temporary tables of another client of the same role and database. Default: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset_after_transaction: Option<bool>,
     /// PgBouncer's settings, such as `default_pool_size`. You can't change its addresses, its authentication or its
-    /// target.
+    /// target. The status names a setting that PgBouncer refuses, and the pods keep its last accepted value.
     #[x_kube(validation = Rule::new("self.all(name, name.matches('^[a-z0-9_]+$'))")
         .message("parameters are PgBouncer's settings in small letters, such as default_pool_size"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]

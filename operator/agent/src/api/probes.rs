@@ -1,4 +1,4 @@
-//! Plain HTTP for the kubelet: `/livez`, `/readyz`, `/startupz`; and `/stopz` for the poolers. Answers yes or no and one word, no details: anybody can ask.
+//! Plain HTTP for the kubelet: `/livez`, `/readyz`, `/startupz`; and `/stopz` and `/plansz` for the poolers. The answers have no details: anybody can ask.
 
 use std::{
     convert::Infallible,
@@ -66,6 +66,7 @@ pub fn build_router(agent: Arc<Agent>) -> Router {
         .route("/livez", get(live))
         .route("/readyz", get(ready))
         .route("/stopz", get(await_stop))
+        .route("/plansz", get(tell_stale_plan))
         .with_state(Arc::new(Probes { agent, was_read_from: AtomicBool::new(false) }))
 }
 
@@ -101,6 +102,12 @@ async fn await_stop(State(probes): State<Arc<Probes>>) -> Result<Body, StatusCod
         let _held = notice;
         std::future::pending::<Result<&str, Infallible>>().await
     })))
+}
+
+/// The milliseconds since a prepared statement has last failed because its result had changed.
+async fn tell_stale_plan(State(probes): State<Arc<Probes>>) -> Result<String, StatusCode> {
+    let age = probes.agent.server.postgres.log().clues.age_of_stale_plan();
+    age.map(|age| age.as_millis().to_string()).ok_or(StatusCode::NO_CONTENT)
 }
 
 /// Whether Services lead to a replica. Whoever was read from goes on with what it has while nobody leads.

@@ -128,17 +128,6 @@ pub fn build_server_config(folder: &Path) -> Result<Arc<ServerConfig>, TlsError>
     Ok(Arc::new(config))
 }
 
-/// A server side for anybody, which a pooler uses.
-pub(crate) fn build_open_server_config(folder: &Path) -> Result<Arc<ServerConfig>, TlsError> {
-    let builder =
-        ServerConfig::builder_with_provider(Arc::new(ring::default_provider())).with_safe_default_protocol_versions();
-    let (chain, key) = (read_chain(folder.join("tls.crt"))?, read_key(folder.join("tls.key"))?);
-    builder
-        .and_then(|builder| builder.with_no_client_auth().with_single_cert(chain, key))
-        .map(Arc::new)
-        .map_err(unusable)
-}
-
 /// The fingerprint of the CAs in this folder and of the client certificate with this name.
 pub(crate) fn read_fingerprint(folder: &Path, certificate: &str) -> io::Result<String> {
     Ok(fingerprint(&fs::read(folder.join(SERVER_CA))?, &fs::read(folder.join(certificate))?))

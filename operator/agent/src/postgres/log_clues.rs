@@ -30,6 +30,8 @@ pub struct Clues {
     killed: Mutex<Option<(String, Boottime)>>,
     /// The server ended because of that.
     ended_by_kill: Notify,
+    /// When a prepared statement last failed because its result had changed.
+    stale_plan_at: Mutex<Option<Boottime>>,
 }
 
 impl Clues {
@@ -55,6 +57,9 @@ impl Clues {
         if is_closing_reset(line) {
             self.closing_reset.notify_one();
         }
+        if line.contains("ERROR:  ") && line.contains("cached plan must not change result type") {
+            *self.stale_plan_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Boottime::now());
+        }
         if let Some(process) = find_killed_process(line) {
             *self.killed() = Some((process.to_owned(), Boottime::now()));
         }
@@ -75,6 +80,11 @@ impl Clues {
                 return process;
             }
         }
+    }
+
+    /// None if no prepared statement has failed because its result had changed.
+    pub fn age_of_stale_plan(&self) -> Option<Duration> {
+        self.stale_plan_at.lock().unwrap_or_else(PoisonError::into_inner).map(|at| Boottime::now().since(at))
     }
 
     fn killed(&self) -> MutexGuard<'_, Option<(String, Boottime)>> {

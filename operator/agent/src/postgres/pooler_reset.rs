@@ -17,10 +17,14 @@ const AFTER_TRANSACTION: &str = "RESET ALL; RESET ROLE; CLOSE ALL; UNLISTEN *; D
 /// The rest of `DISCARD ALL`. Between transactions PgBouncer shares prepared statements, and a client may still rely on its lock.
 const AFTER_SESSION: &str = "DEALLOCATE ALL; DISCARD PLANS; SELECT pg_advisory_unlock_all();";
 
-/// The value of `server_reset_query`.
-pub(crate) fn render_reset(discards_all: bool, major_version: Option<u32>) -> String {
+/// The value of `server_reset_query`. `usual_name` needs no escaping. [`pgherd_core::pooling::usual_name`] says why it is set.
+pub(crate) fn render_reset(discards_all: bool, major_version: Option<u32>, usual_name: &str) -> String {
     let path = if major_version >= Some(REPORTS_PATH) { CLOSE_BEFORE_18 } else { CLOSE_ON_OTHER_PATH };
-    let rest = if discards_all { AFTER_SESSION } else { "" };
+    let rest = match usual_name {
+        _ if discards_all => AFTER_SESSION.to_owned(),
+        "" => String::new(),
+        name => format!("SET application_name = '{name}';"),
+    };
     format!("{CLOSE_ON_ERROR} {path} {AFTER_TRANSACTION} {rest} COMMIT")
 }
 
@@ -36,12 +40,14 @@ mod tests {
     /// PgBouncer closes the connection if the message, with its 6 bytes of framing, exceeds its buffer.
     #[test]
     fn the_reset_fits_into_pgbouncers_buffer() {
-        assert!(render_reset(true, None).len() + 6 <= 512);
+        for discards_all in [true, false] {
+            assert!(render_reset(discards_all, None, &"x".repeat(63)).len() + 6 <= 512);
+        }
     }
 
     #[test]
     fn the_search_path_is_compared_unless_the_server_is_known_to_report_it() {
-        let compares = |version| render_reset(false, version).contains("search_path");
+        let compares = |version| render_reset(false, version, "").contains("search_path");
         assert_eq!([None, Some(17), Some(18), Some(19)].map(compares), [true, true, false, false]);
     }
 }

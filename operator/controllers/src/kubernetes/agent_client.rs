@@ -18,8 +18,8 @@ use http::{Method, StatusCode};
 use pgherd_core::{
     agent_api::{
         AGENT_PORT, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MigrationReport, MigrationRequest,
-        RestoreAnswer, RestoreQuestion, ScriptRecord, ScriptsReport, ScriptsRequest, SealReport, SealRequest,
-        UpgradeAnswer, UpgradeQuestion, WalSpan,
+        POOLER_STATUS_PATH, PoolerStatus, REACH_PATH, Reach, RestoreAnswer, RestoreQuestion, ScriptRecord,
+        ScriptsReport, ScriptsRequest, SealReport, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
     },
     postgres::roles::{RolesReport, RolesRequest},
 };
@@ -36,6 +36,7 @@ use crate::leader::Leadership;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+const REACH_TIMEOUT: Duration = Duration::from_secs(3);
 const SEAL_TIMEOUT: Duration = Duration::from_secs(12);
 const SCRIPTS_TIMEOUT: Duration = Duration::from_secs(15);
 const REBUILD_TIMEOUT: Duration = Duration::from_secs(15);
@@ -237,6 +238,19 @@ impl AgentClient {
     /// The fingerprint of the certificates that an instance or a pooler uses, within 1 s.
     pub async fn certificates(&self, pod: &AgentAddress) -> Result<String, AgentCallError> {
         self.call(pod, Method::GET, CERTIFICATES_PATH, Bytes::new(), STATUS_TIMEOUT).await
+    }
+
+    /// `GET /v1/pooler`, within 1 s.
+    pub async fn pooler_status(&self, pooler: &AgentAddress) -> Result<PoolerStatus, AgentCallError> {
+        let status: PoolerStatus =
+            self.call(pooler, Method::GET, POOLER_STATUS_PATH, Bytes::new(), STATUS_TIMEOUT).await?;
+        check_pod(pooler, &status.pod)?;
+        Ok(status)
+    }
+
+    /// `POST /v1/reach`, within 3 s: whether the pooler `witness` can connect to the pooler `pod`.
+    pub async fn reach(&self, witness: &AgentAddress, pod: &str) -> Result<Reach, AgentCallError> {
+        self.call(witness, Method::POST, REACH_PATH, render_body(witness, &pod)?, REACH_TIMEOUT).await
     }
 
     /// `POST /v1/changes`: the digest of its status, once that is another than `known` or the heartbeat is due.

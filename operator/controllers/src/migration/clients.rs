@@ -1,6 +1,8 @@
 //! Clients of a PostgresCluster whose databases have moved come by its Services still: these lead to the other cluster then, as a label says. The cluster's own
 //! controller leaves that as it is.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::api::core::v1::Service;
 use kube::ResourceExt;
 use pgherd_crds::{
@@ -10,8 +12,35 @@ use pgherd_crds::{
 };
 use serde_json::json;
 
-use super::MigrationRoundError;
-use crate::context::Context;
+use super::{MigrationRoundError, find_roles};
+use crate::{connection_secret::asks_for_pooler, context::Context};
+
+/// A sentence on the roles of the cluster `source` whose Secrets lead to its poolers. Those stay with the source.
+pub(super) fn name_pooled_roles(context: &Context, cluster: &PostgresCluster, source: Option<&str>) -> Option<String> {
+    let source = context.stores.clusters.get(&cluster.namespace()?, source?)?;
+    source.spec.pooler.as_ref().or(source.spec.replica_pooler.as_ref())?;
+    let namespaces = source.spec.role_namespaces.iter().flatten();
+    let mut objects = find_roles(context, &source);
+    objects.extend(namespaces.flat_map(|namespace| context.stores.postgres_roles.of_namespace(namespace)).filter(
+        |role| {
+            role.tenant().is_some()
+                && (Some(role.cluster_namespace()), &role.spec.cluster_ref.name)
+                    == (source.metadata.namespace.as_deref(), &source.name_any())
+        },
+    ));
+    let of_objects =
+        objects.iter().map(|it| (it.spec.name.clone().unwrap_or_else(|| it.name_any()), &it.spec.definition));
+    let of_spec = source.spec.roles.iter().flatten().map(|role| (role.name.clone(), &role.definition));
+    let pooled = of_spec.chain(of_objects).filter(|(_, definition)| asks_for_pooler(definition.secret.as_ref()));
+    let names = Vec::from_iter(BTreeSet::from_iter(pooled.map(|(name, _)| name))).join(", ");
+    (!names.is_empty()).then(|| {
+        format!(
+            "roles whose Secrets lead to a pooler of {}, which does not follow the move (set their secret.via to Primary, and restart \
+             their applications): {names}",
+            source.name_any()
+        )
+    })
+}
 
 /// Leads them to where writes go.
 pub(super) async fn lead(

@@ -128,7 +128,7 @@ fn declare(may_log_in: bool) -> Declared {
     let may = Some(may_log_in);
     let attributes = RoleAttributes { login: may, superuser: may, replication: may, ..RoleAttributes::default() };
     let wanted = WantedRole { name: MIGRATION_ROLE.to_owned(), attributes, ..WantedRole::default() };
-    Declared { wanted, password_secret: None, secrets: Vec::new() }
+    Declared { wanted, password_secret: None, secrets: Vec::new(), secret_settings: None }
 }
 
 #[cfg(test)]

@@ -191,7 +191,9 @@ async fn advance(
                 agent_api::MigrationPhase::Apart if known.phase == MigrationPhase::Leading => MigrationPhase::Completed,
                 agent_api::MigrationPhase::Cancelled | agent_api::MigrationPhase::Apart => MigrationPhase::Cancelled,
             };
-            let differences = report.differences.unwrap_or_else(|| known.differences.clone());
+            let pooled = clients::name_pooled_roles(context, cluster, named.cluster.as_deref());
+            let found = report.differences.map(|found| found.into_iter().chain(pooled).collect());
+            let differences = found.unwrap_or_else(|| known.differences.clone());
             Ok(MigrationStatus { phase, message: report.message, failing: report.is_failing, differences, ..named })
         }
         Err(AgentCallError::Refused { status: 409, message, .. }) => trouble(MigrationPhase::Refused, message),

@@ -174,7 +174,7 @@ impl Round<'_> {
         };
         let PoolerResources { target: _, deployment, account, role, role_binding, config_map, service, budget } =
             &wanted.clone().owned_by(&owner);
-        let pods = list_pooler_pods(self.context, cluster, target);
+        let pods = list_pooler_pods(self.context, &cluster.namespace, &cluster.name, target);
         let config_map = &with_peers(config_map, stores.config_maps.get(&cluster.namespace, &name).as_deref(), &pods);
         let for_deployment = Applier { owner_uid: &owner.uid, ..*applier };
         self.note(for_deployment.apply(&stores.accounts, account, objects).await);

@@ -11,9 +11,9 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::{
             ARCHIVING, BACKUP_HEALTHY, BACKUPS_KEPT, CERTIFICATES_CURRENT, CLEANUP_PROCEEDS, DATA_INTACT,
-            FAILOVER_BLOCKED, INSTANCES_CURRENT, MEMORY_SUFFICIENT, POOLER_AVAILABLE, POOLER_SECURE, PRIMARY_AVAILABLE,
-            READY, RECOVERY_SKIPPED, REPLICAS_READY, RESTORED_ON_CREATE, SCHEDULES_HEALTHY, SCRIPTS_CURRENT,
-            SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY, VOTERS_GENUINE,
+            FAILOVER_BLOCKED, INSTANCES_CURRENT, MEMORY_SUFFICIENT, POOLER_AVAILABLE, POOLER_SECURE, POOLS_HAVE_ROOM,
+            PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY, RESTORED_ON_CREATE, SCHEDULES_HEALTHY,
+            SCRIPTS_CURRENT, SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY, VOTERS_GENUINE,
         },
         postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
@@ -23,7 +23,7 @@ use pgherd_crds::{
 use crate::condition::Status;
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 18] = [
+const WARNINGS: [(&str, &str, &[Reason]); 19] = [
     (VOTERS_GENUINE, "Observe", &[Reason::ForeignVoter]),
     (
         STANDBY,
@@ -71,6 +71,7 @@ const WARNINGS: [(&str, &str, &[Reason]); 18] = [
     (SCHEDULES_HEALTHY, "Observe", &[Reason::BackupOverdue]),
     (CLEANUP_PROCEEDS, "Observe", &[Reason::CleanupBlocked, Reason::WraparoundNear, Reason::WraparoundReached]),
     (POOLER_AVAILABLE, "Observe", &[Reason::PoolerFailing, Reason::PoolerLoginFails]),
+    (POOLS_HAVE_ROOM, "Observe", &[Reason::PoolFull]),
     (POOLER_SECURE, "Observe", &[Reason::PoolerVulnerable]),
     (SCRIPTS_CURRENT, "Apply", &[Reason::ScriptFailed, Reason::CopyNotMasked, Reason::OldValuesRemain]),
 ];

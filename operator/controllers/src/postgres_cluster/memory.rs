@@ -15,6 +15,7 @@ use super::{
     deletion::DeletionMemory,
     idle::IdleMemory,
     missing::MissingMemory,
+    poolers::PoolerWatch,
     secrets::SecretsMemory,
     status::{Availability, StatusWriter},
     validate::ValidatedCluster,
@@ -33,6 +34,7 @@ pub struct ClusterMemory {
     /// Remembers which of the objects that the spec refers to are missing.
     pub missing: MissingMemory,
     pub secrets: SecretsMemory,
+    pub(super) poolers: PoolerWatch,
     pub idle: IdleMemory,
     /// Remembers when clients could write.
     pub availability: Availability,

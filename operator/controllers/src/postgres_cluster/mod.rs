@@ -15,6 +15,7 @@ pub mod memory;
 mod missing;
 pub mod monitoring;
 pub mod observe;
+mod poolers;
 pub mod problem;
 mod queue;
 pub mod reconcile;

@@ -44,7 +44,7 @@ use pgherd_protocol::lease::{RegisterError, StoredRegister};
 
 use self::{
     mounts::{find_failed_mounts, note_failed_mounts},
-    pooler::{ObservedPooler, observe_poolers},
+    pooler::{ObservedPooler, list_pooler_addresses, observe_poolers},
     storage_class::{MissingClass, find_missing_class},
     volumes::{find_volume_change, list_growing, list_volumes},
 };
@@ -242,8 +242,8 @@ pub async fn observe(
             Err(why) => pod.unreachable_why = Some(why),
         }
     }
-    let agents: Vec<AgentAddress> = pods.iter().filter_map(|pod| pod.address(cluster)).collect();
-    client.retain(&agents).await;
+    let agents = pods.iter().filter_map(|pod| pod.address(cluster));
+    client.retain(&Vec::from_iter(agents.chain(list_pooler_addresses(context, cluster)))).await;
     let held = register.as_ref().is_some_and(|stored| stored.view.register.holder.is_some());
     let volumes = list_volumes(claims.iter().map(|claim| &**claim));
     let growing = list_growing(claims.iter().map(|claim| &**claim));

@@ -91,6 +91,7 @@ pub async fn reconcile(
         memory.secrets.doubt();
     }
     memory.secrets.presence.watch(context, cluster);
+    memory.poolers.watch(context, cluster);
     let until_ms = memory.secrets.due_at_ms();
     let is_idle = memory.idle.wait_if_idle(context, cluster, idle, until_ms, wake);
     Ok(if is_idle { Action::await_change() } else { Action::requeue(again_after) })

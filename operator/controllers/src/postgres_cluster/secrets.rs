@@ -2,6 +2,7 @@
 //! valid is never written again; a password is generated once.
 
 mod certificates;
+mod pooler;
 mod presence;
 mod replacement;
 
@@ -23,7 +24,12 @@ use super::{
     tls::{SecretData, TlsError},
     validate::ValidatedCluster,
 };
-use crate::{clock::Now, context::Context, kubernetes::agent_client::OperatorIdentity};
+use crate::{
+    clock::Now,
+    connection_secret::{SecretShape, find_app_settings, tell_new_host, update_keys},
+    context::Context,
+    kubernetes::agent_client::OperatorIdentity,
+};
 
 /// Between two looks at the Secrets, in milliseconds: no watch tells that one was deleted.
 const RECHECK_MS: u64 = 30_000;
@@ -296,19 +302,23 @@ impl Secrets<'_> {
     /// Makes the application's Secret, or has its other keys follow what a person or a tool changed: the role, its password or
     /// its database. Those three, and keys that somebody added, stay as they are.
     async fn apply_app(&self, live: Option<Secret>, cluster: &ValidatedCluster, ca: &str) -> Result<(), SecretsError> {
+        // The controller of the roles goes by the newest spec, also if that is invalid.
+        let Some(object) = self.context.stores.clusters.get(&cluster.namespace, &cluster.name) else { return Ok(()) };
+        let settings = find_app_settings(self.context, &object);
+        let shape = SecretShape::observe(self.context, &object, settings.as_ref(), live.as_ref()).await;
+        let shape =
+            shape.map_err(|source| SecretsError::Read { name: "of the pooler".into(), source: source.into() })?;
         let Some(live) = live else {
-            return self.create(&build_app_secret(cluster, &self.choose_app_role().await?, ca)).await;
+            return self.create(&build_app_secret(cluster, &self.choose_app_role().await?, ca, &shape)).await;
         };
-        let present = data_of(&live);
         // Without these keys the agent says what is missing. An immutable Secret is its owner's decision.
-        let role = AppRole::of(&present).filter(|_| live.immutable != Some(true));
+        let role = AppRole::of(&data_of(&live)).filter(|_| live.immutable != Some(true));
         let Some(role) = role else { return Ok(()) };
-        let mut wanted = build_app_secret(cluster, &role, ca);
-        let mut data = present.clone();
-        data.extend(data_of(&wanted).into_iter().filter(|(key, _)| !AppRole::KEYS.contains(&key.as_str())));
-        let unchanged = data == present;
-        wanted.data = Some(data.into_iter().map(|(key, value)| (key, ByteString(value))).collect());
-        self.put(Some(live), unchanged, wanted).await
+        let wanted = build_app_secret(cluster, &role, ca, &shape);
+        let next = update_keys(&live, &wanted, &AppRole::KEYS);
+        self.put(Some(next.clone()), next == live, Secret { data: next.data.clone(), ..wanted }).await?;
+        tell_new_host(self.context, &object, &live, &next);
+        Ok(())
     }
 
     /// Creates it. If somebody was faster, the next round finds theirs.

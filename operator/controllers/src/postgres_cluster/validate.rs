@@ -41,7 +41,10 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     PostgresCluster, PostgresClusterSpec,
-    v1alpha1::postgres_cluster::{SynchronousMode, TlsMode},
+    v1alpha1::{
+        postgres_cluster::{SynchronousMode, TlsMode},
+        role::ClusterRole,
+    },
 };
 
 pub use self::{
@@ -59,6 +62,7 @@ pub use self::{
 };
 use self::{problems::Problems, quantities::validate_storage, rolled::find_rolled_fields, store::validate_own_store};
 use crate::{
+    connection_secret::list_bad_keys,
     declared_roles::{find_app_secret, find_external_passwords, has_owner},
     settings::ImageMap,
 };
@@ -155,7 +159,7 @@ pub fn validate_cluster(
         superuser_clients: spec.roles.iter().flatten().any(|role| is_superuser(&role.name)),
         external_passwords: find_external_passwords(spec),
         has_own_roles: has_owner(spec),
-        roles: spec.roles.clone().unwrap_or_default(),
+        roles: validate_roles(spec, &mut problems),
         scripts: scripts::validate_scripts(spec, &mut problems),
         initdb: initdb::validate_initdb(spec, &mut problems),
         monitoring: monitoring::validate_monitoring(spec, &mut problems),
@@ -215,6 +219,16 @@ fn find_migration_source(cluster: &PostgresCluster, problems: &mut Problems) -> 
             .add("spec.migration.from.clusterRef", "names this cluster itself: name the one that databases come from");
     }
     Some(source)
+}
+
+fn validate_roles(spec: &PostgresClusterSpec, problems: &mut Problems) -> Vec<ClusterRole> {
+    let roles = spec.roles.clone().unwrap_or_default();
+    for (index, role) in roles.iter().enumerate() {
+        for (field, why) in list_bad_keys(role.definition.secret.as_ref()) {
+            problems.add(format!("spec.roles[{index}].{field}"), why);
+        }
+    }
+    roles
 }
 
 /// The cluster if there are no problems.

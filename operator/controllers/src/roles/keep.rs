@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use super::passwords::{Password, PasswordError, Secrets};
 use crate::{
     condition::Status,
+    connection_secret::asks_for_pooler,
     context::{Context, roles::Verdict},
     control_loop::RoundError,
     declared_roles::Declared,
@@ -89,8 +90,16 @@ pub async fn keep_roles(
     };
     let (ca_pem, extras) = (identity.ca_pem.as_str(), PodExtras::of(&cluster.spec));
     request.tenant = of_tenant.and_then(ResourceExt::namespace);
-    let secrets =
-        Secrets { context, cluster: &name, namespace: &namespace, uid: &cluster_uid, ca_pem, extras, of_tenant };
+    let secrets = Secrets {
+        context,
+        watched: (of_cluster, cluster),
+        cluster: &name,
+        namespace: &namespace,
+        uid: &cluster_uid,
+        ca_pem,
+        extras,
+        of_tenant,
+    };
     if Lifecycle::of(cluster).permit(ControllerTask::Roles) == Err(Pause::Standby) {
         return write_secrets_ahead(&secrets, &declared).await;
     }
@@ -106,6 +115,7 @@ pub async fn keep_roles(
             Password::NotNeeded => {}
             Password::Missing(message) => problems.push(RoleProblem::new(&wanted.name, Lack::Login, message)),
         }
+        problems.extend(find_idle_setting(cluster, role).map(|why| RoleProblem::new(&wanted.name, Lack::Nothing, why)));
         request.roles.push(wanted);
     }
     request.holds_extensions = ExtensionImages::are_rolling_out(cluster);
@@ -153,6 +163,24 @@ pub async fn keep_roles(
         Some(held) if problems.iter().all(|problem| is_held(problem) || problem.is_warning()) => waits(&held.message),
         _ => Ok(Verdict::Done(problems)),
     }
+}
+
+/// Why the role's field `secret` has no effect. A copy has the roles of its source without the poolers, which is no mistake.
+fn find_idle_setting(cluster: &PostgresCluster, role: &Declared) -> Option<String> {
+    let (spec, settings) = (&cluster.spec, role.secret_settings.as_ref()?);
+    if let Some(own) = role.secrets.iter().find(|secret| role.password_secret.as_ref() == Some(&secret.name)) {
+        let name = &own.name;
+        return Some(format!(
+            "secret has no effect on {name}, because passwordSecretRef names that Secret: rename yours"
+        ));
+    }
+    let is_copy = spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.recovery.is_some());
+    let lacks_pooler = spec.pooler.is_none() && spec.replica_pooler.is_none() && !is_copy;
+    (asks_for_pooler(Some(settings)) && lacks_pooler).then(|| {
+        "secret.via is Pooler, but the cluster has none, so the Secret leads to the instances: add spec.pooler, or remove \
+         secret.via and restart the applications that still use the pooler's host"
+            .to_owned()
+    })
 }
 
 /// A standby can't change its roles, but applications need their Secrets to read from it, and to start before a disaster.

@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::ObjectMeta};
 use kube::{ResourceExt, api::PostParams};
 use pgherd_core::{
-    postgres::{
-        connection::{Connection, render_connection},
-        roles::{Access, Lack},
-    },
+    postgres::roles::{Access, Lack},
     text_file::decode_password,
 };
 use pgherd_crds::{
@@ -18,11 +15,12 @@ use pgherd_crds::{
 
 use super::owners::find_role_owner;
 use crate::{
+    connection_secret::{Login, SecretShape, tell_new_host, update_keys},
     context::Context,
     declared_roles::{APP, Declared},
     pod::{extras::PodExtras, tracking::inherit_untracked},
     postgres_cluster::{
-        build::{labels, services::POSTGRES_PORT},
+        build::labels,
         deletion::{is_of_cluster, plan_owner},
         secrets::random_password,
     },
@@ -57,6 +55,8 @@ pub(super) enum Password {
 /// The cluster whose Secrets they are.
 pub(super) struct Secrets<'a> {
     pub(super) context: &'a Context,
+    /// The cluster, with the context that watches its namespace.
+    pub(super) watched: (&'a Context, &'a PostgresCluster),
     pub(super) cluster: &'a str,
     pub(super) namespace: &'a str,
     pub(super) uid: &'a str,
@@ -120,12 +120,18 @@ impl Secrets<'_> {
                 None if holds_password => break,
                 None => continue,
             };
-            let desired = self.build(
-                &wanted.name,
-                &declared.wanted.name,
-                database.as_ref().unwrap_or(&wanted.database),
-                password,
-            );
+            let (of_cluster, cluster) = self.watched;
+            let shape =
+                SecretShape::observe(of_cluster, cluster, declared.secret_settings.as_ref(), live.as_ref()).await;
+            let shape = shape.map_err(|source| PasswordError::Secret {
+                verb: "read",
+                name: "of the pooler".to_owned(),
+                source: Box::new(source),
+            })?;
+            let (user, database) = (&declared.wanted.name, database.as_ref().unwrap_or(&wanted.database));
+            let (cluster, namespace, ca) = (self.cluster, self.namespace, self.ca_pem);
+            let mut desired = self.build_empty(&wanted.name);
+            shape.fill_in(&mut desired, &Login { cluster, namespace, user, password, database, ca });
             self.put(live, desired).await?;
         }
         Ok(None)
@@ -163,23 +169,9 @@ impl Secrets<'_> {
         metadata
     }
 
-    fn build(&self, name: &str, role: &str, database: &str, password: &str) -> Secret {
-        let host = |service: String| format!("{service}.{}.svc", self.namespace);
-        let keys = render_connection(&Connection {
-            user: role,
-            password,
-            database,
-            host: &host(names::rw_service(self.cluster)),
-            replica_host: &host(names::ro_service(self.cluster)),
-            port: POSTGRES_PORT,
-            ca: self.ca_pem,
-        });
-        Secret {
-            metadata: self.build_metadata(name),
-            type_: Some("kubernetes.io/basic-auth".to_owned()),
-            data: Some(keys.into_iter().map(|(key, value)| (key, ByteString(value.into_bytes()))).collect()),
-            ..Secret::default()
-        }
+    fn build_empty(&self, name: &str) -> Secret {
+        let type_ = Some("kubernetes.io/basic-auth".to_owned());
+        Secret { metadata: self.build_metadata(name), type_, ..Secret::default() }
     }
 
     /// Keys that somebody added stay, as do others' labels and annotations.
@@ -197,14 +189,13 @@ impl Secrets<'_> {
             let patched = self.context.client.merge(self.own_namespace(), &name, patch).await;
             live = patched.and_then(|answer| answer.read()).map_err(failed)?;
         }
-        let known = live.data.clone().unwrap_or_default();
-        let mut data = known.clone();
-        data.extend(desired.data.unwrap_or_default());
-        if data == known || live.immutable == Some(true) {
+        let next = update_keys(&live, &desired, &[]);
+        if next == live || live.immutable == Some(true) {
             return Ok(());
         }
-        live.data = Some(data);
-        self.context.client.replace(&live, &params).await.map(drop).map_err(failed)
+        self.context.client.replace(&next, &params).await.map_err(failed)?;
+        tell_new_host(self.context, self.watched.1, &live, &next);
+        Ok(())
     }
 }
 

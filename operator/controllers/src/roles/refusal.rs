@@ -5,6 +5,7 @@ use pgherd_core::postgres::roles::{WantedRole, why_not_ordinary};
 use pgherd_crds::{PostgresCluster, PostgresRole, Reason};
 
 use super::tenants;
+use crate::connection_secret::list_bad_keys;
 
 /// `rival` is the answer of [`find_rival`].
 pub(crate) fn find_refusal(
@@ -21,6 +22,9 @@ pub(crate) fn find_refusal(
     }
     if let Some(rival) = rival {
         return Some((Reason::RoleConflict, format!("{rival} declares the role {} already", wanted.name)));
+    }
+    if let Some((field, why)) = list_bad_keys(role.spec.definition.secret.as_ref()).first() {
+        return Some((Reason::RoleRefused, format!("spec.{field}: {why}")));
     }
     // Older agents don't refuse this.
     why_not_ordinary(wanted).map(|why| (Reason::RoleRefused, why))

@@ -11,6 +11,7 @@ mod migration;
 mod monitoring;
 pub mod paths;
 mod pooler;
+mod pooler_status;
 mod promise;
 mod restore;
 mod resume;
@@ -43,6 +44,9 @@ pub use initdb::InitdbOptions;
 pub use migration::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess};
 pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
 pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers, PoolerTarget, RESET_ALWAYS, lets_clients_change_roles};
+pub use pooler_status::{
+    POOLER_STATUS_PATH, ParameterFault, ParameterRecord, PoolName, PoolerStatus, REACH_PATH, Reach, RefusedParameter,
+};
 pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
 pub use resume::{KNOCK_INTERVAL_MS, Presence, ResumeConfig, ResumeStatus, Standing};

@@ -25,6 +25,8 @@ pub const WITHDRAWN_CA: &str = "withdrawn-ca.crt";
 pub const POOLER_CONFIG: &str = "/etc/pgherd/pooler/pooler.json";
 /// `tls.crt` and `tls.key` that a pooler shows its clients.
 pub const POOLER_TLS: &str = "/etc/pgherd/pooler-tls";
+/// The operator's copy of the last files of [`POOLER_TLS`] that could be used.
+pub const POOLER_KEPT_TLS: &str = "/etc/pgherd/pooler-kept-tls";
 /// Secret `<cluster>-app`: `username`, `password`, `dbname`.
 pub const APP: &str = "/etc/pgherd/app";
 /// An emptyDir with a folder for each extension image.

@@ -4,6 +4,8 @@ use std::{collections::BTreeMap, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
+use crate::pooling::keepalives::Keepalives;
+
 /// Role and certificate common name by which a pooler looks up what clients' passwords are checked against.
 pub const POOLER_ROLE: &str = "pgherd_pooler";
 /// PgBouncer's setting that resets a session after each transaction.
@@ -57,12 +59,24 @@ pub struct PoolerConfig {
     /// Clients are let in without TLS as well.
     #[serde(default)]
     pub plain_clients: bool,
-    /// Clients are shown the certificate of [`super::paths::POOLER_TLS`], and not the servers'.
+    /// Clients are shown the certificate of [`super::paths::POOLER_TLS`], and not the servers'. Only poolers up to 0.10.0 read this.
+    /// Later ones look for the mount, because a running pod does not get a new one.
     #[serde(default)]
     pub has_own_certificate: bool,
     /// `spec.monitoring` is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub serves_metrics: bool,
+    /// How many pods share PostgreSQL's connections. An operator up to 0.10.0 does not say that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instances: Option<u32>,
+    /// Those of PostgreSQL, so that a pooler notices a dead client as soon as PostgreSQL would.
+    #[serde(default)]
+    pub keepalives: Keepalives,
+}
+
+impl PoolerConfig {
+    /// Its key in the poolers' ConfigMap.
+    pub const KEY: &str = "pooler.json";
 }
 
 /// The poolers of a cluster, by pod. PgBouncer writes its peer ID into each client's cancel key, and the others forward cancel requests by it.
@@ -104,6 +118,12 @@ impl PoolerPeers {
     /// The poolers' pods, in the order of their names.
     pub fn pods(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str)
+    }
+
+    /// None if the pod is not listed.
+    #[must_use]
+    pub fn address_of(&self, pod: &str) -> Option<IpAddr> {
+        self.0.get(pod).map(|peer| peer.address)
     }
 
     /// The address of each ID.

@@ -37,6 +37,11 @@ pub fn parse_shown_bytes(text: &str) -> Option<u64> {
     format!("{:.0}", parse(text, 1.0)?).parse().ok()
 }
 
+/// The whole seconds of a parameter whose own unit is the second.
+pub(crate) fn parse_seconds(text: &str) -> Option<u32> {
+    format!("{:.0}", parse(text.trim(), 1_000.0)? / 1_000.0).parse().ok()
+}
+
 /// A number with a unit, or without one in units of `own`; a unit alone is one of it.
 fn parse(text: &str, own: f64) -> Option<f64> {
     let end = text.find(|c: char| !(c.is_ascii_digit() || matches!(c, '.' | '-' | '+'))).unwrap_or(text.len());

@@ -228,7 +228,7 @@ fn render_isolation(text: &mut String, user: &BTreeMap<String, &str>) {
 }
 
 /// What [`render_conf`] sets a parameter to: the fixed value, the user's or the default; None where PostgreSQL's own holds.
-pub(super) fn find_configured<'a>(parameters: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
+pub(crate) fn find_configured<'a>(parameters: &'a BTreeMap<String, String>, name: &str) -> Option<&'a str> {
     let of = |table: &'static [(&str, &str)]| table.iter().find(|(known, _)| *known == name).map(|(_, value)| *value);
     let user = parameters.iter().find(|(given, _)| given.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str());
     of(FIXED).or(user).or_else(|| of(DEFAULTS))

@@ -88,7 +88,7 @@ pub fn render_connection(connection: &Connection<'_>) -> ConnectionKeys {
 /// RFC 3986's unreserved characters stay. A space becomes `%20`, never `+`: libpq takes a plus for itself.
 const IN_URI: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-fn encode(text: &str) -> String {
+pub(crate) fn encode(text: &str) -> String {
     utf8_percent_encode(text, IN_URI).to_string()
 }
 

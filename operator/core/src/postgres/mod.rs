@@ -9,6 +9,7 @@ pub mod conf_file;
 pub mod connection;
 pub mod content;
 pub mod dump_contents;
+pub mod extra_keys;
 pub mod fitting;
 pub mod handover_token;
 pub mod harmful;

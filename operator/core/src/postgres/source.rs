@@ -7,6 +7,7 @@ use super::{
     conf::find_configured,
     inherited::{INHERITED, OWN_HEADER},
     parameters::check_parameter,
+    roles::OWN_ROLES,
 };
 
 /// Chosen for the machine or its log, whatever anybody sets.
@@ -128,7 +129,9 @@ fn parse_entry(line: &str) -> Option<String> {
     // Type, database, user and address come first, any of which may be called like a method.
     let end = words.iter().skip(4).position(is_method)? + 4;
     let is_local = words.iter().any(|word| ["127.0.0.1/32", "::1/128", "127.0.0.1", "::1", "localhost"].contains(word));
-    let told = words.first()?.starts_with("host") && words.get(1) != Some(&"replication") && !is_local;
+    // pgherd writes the entries of its own roles wherever they are needed.
+    let is_own = words.get(2).is_some_and(|role| OWN_ROLES.contains(&role.trim_matches('"')));
+    let told = words.first()?.starts_with("host") && words.get(1) != Some(&"replication") && !is_local && !is_own;
     told.then(|| words.get(..=end).unwrap_or_default().join(" "))
 }
 
@@ -215,6 +218,8 @@ mod tests {
         let expected = ["host all all 192.168.0.0/16 reject", "hostssl shop ldap 10.0.0.0 255.0.0.0 ldap"];
         assert_eq!(find_lost_entries(source, &own), expected);
         assert_eq!(find_lost_entries(&own, &own), [""; 0]);
+        let with_pooler = render_hba(&[], 17, Admitted { pooler: true, ..Admitted::default() });
+        assert_eq!(find_lost_entries(&with_pooler, &own), [""; 0]);
     }
 
     proptest! {

@@ -14,7 +14,7 @@ use super::{
     style::{Style, mark},
 };
 use crate::{
-    diagnosis::{Diagnosis, Doubt, State, describe_missing_backups, is_standby},
+    diagnosis::{Diagnosis, Doubt, State, describe_missing_backups, describe_waits, is_standby},
     json::Fields,
     time,
 };
@@ -74,7 +74,9 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
         State::Writes if diagnosis.is_well() => match diagnosis.doubt {
             Some(Doubt::SilentPrimary) => "Its primary is silent.",
             Some(Doubt::UnreadSpec) => "Its last change has not been read yet.",
-            None => describe_missing_backups(diagnosis.cluster).unwrap_or("All is well."),
+            None => describe_waits(diagnosis.cluster)
+                .or(describe_missing_backups(diagnosis.cluster))
+                .unwrap_or("All is well."),
         },
         _ => "Goes on by itself.",
     };

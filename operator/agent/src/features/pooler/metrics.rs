@@ -6,10 +6,13 @@ use std::{
 };
 
 use axum::{Router, extract::State, http::header::CONTENT_TYPE, response::IntoResponse, routing::get};
-use pgherd_core::agent_api::{METRICS_PORT, paths};
-use tokio::time::{sleep, timeout};
+use pgherd_core::agent_api::METRICS_PORT;
+use tokio::{
+    sync::watch,
+    time::{sleep, timeout},
+};
 
-use super::{LOOK_EVERY, console::list_pools, settings::read_config};
+use super::{LOOK_EVERY, console::Console, listing::Listing};
 use crate::{
     base::causes::describe_chain,
     observe::metrics::{
@@ -36,23 +39,20 @@ const COUNTS: [(&str, Figure<'_>); 4] = [
     ),
 ];
 
-/// Never ends. `folder` has PgBouncer's socket.
-pub(super) async fn serve(folder: PathBuf) {
+/// Serves for as long as the `listing` is kept. `folder` has PgBouncer's socket.
+pub(super) async fn serve(folder: PathBuf, mut listing: watch::Receiver<Listing>) {
     let router = Router::new().route("/metrics", get(show)).with_state(folder);
-    loop {
-        await_setting(true).await;
+    while await_setting(&mut listing, true).await {
         tokio::select! {
             () = listen(&router, METRICS_PORT) => sleep(LOOK_EVERY).await,
-            () = await_setting(false) => {}
+            _ = await_setting(&mut listing, false) => {}
         }
     }
 }
 
-/// The pooler's main loop reports a file that can't be read.
-async fn await_setting(is_on: bool) {
-    while !read_config(Path::new(paths::POOLER_CONFIG)).is_ok_and(|config| config.serves_metrics == is_on) {
-        sleep(LOOK_EVERY).await;
-    }
+/// False if the listing can't change any more.
+async fn await_setting(listing: &mut watch::Receiver<Listing>, is_on: bool) -> bool {
+    listing.wait_for(|listing| listing.config.serves_metrics == is_on).await.is_ok()
 }
 
 async fn show(State(folder): State<PathBuf>) -> impl IntoResponse {
@@ -63,7 +63,8 @@ async fn show(State(folder): State<PathBuf>) -> impl IntoResponse {
 }
 
 async fn scrape(folder: &Path) -> Result<Exposition, String> {
-    let pools = timeout(TIMEOUT, list_pools(folder)).await.map_err(|error| error.to_string())?;
+    let list = async { Console::open(folder).await?.show("POOLS").await };
+    let pools = timeout(TIMEOUT, list).await.map_err(|error| error.to_string())?;
     let mut metrics = Exposition::default();
     for pool in pools.map_err(|error| describe_chain(&error))? {
         let text =

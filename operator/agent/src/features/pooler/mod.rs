@@ -1,17 +1,30 @@
 //! `pgherd pooler`: process 1 of a pooler's container. It runs PgBouncer and leads it to the primary, by what the register says. While nobody is
 //! primary, and while the role moves, clients wait instead of failing. The pooler of the replicas leads to those instead.
 
+mod accept;
 mod api;
-pub mod console;
+mod bouncer;
+mod certificates;
+mod console;
+mod ending;
+mod listing;
+mod lost;
 mod metrics;
 mod pause;
 mod peers;
+mod plans;
+mod pools;
 mod primary;
 mod replicas;
-pub mod settings;
+mod settings;
+mod size;
+mod sockets;
+mod trial;
 pub mod version;
+mod witness;
 
 use std::{
+    collections::BTreeSet,
     fs, io,
     path::{Path, PathBuf},
     pin::pin,
@@ -21,28 +34,25 @@ use std::{
 };
 
 use futures::future::OptionFuture;
-use nix::{
-    sys::signal::{Signal, kill},
-    unistd::Pid,
-};
 use pgherd_core::{
-    agent_api::{PoolerConfig, PoolerPeers, PoolerTarget, paths},
+    agent_api::{PoolerPeers, PoolerStatus, PoolerTarget, paths},
     cluster::register::{Holder, Register},
 };
 use tokio::{
-    process::{Child, Command},
     runtime::Handle,
     sync::watch,
     time::{sleep, timeout},
 };
 
 use self::{
-    console::{await_console, await_long_clients, run_on_console},
-    pause::Pause,
-    peers::{Relays, watch_peers},
+    accept::{Accepted, keep_accepting},
+    bouncer::{Bouncer, raise_file_limit},
+    ending::await_end,
+    listing::{Listing, watch_listing},
+    peers::Relays,
     primary::Instance,
     replicas::Replicas,
-    settings::{Certificates, name_replica_service, read_config, render_settings},
+    settings::{Tuning, name_replica_service, write_users},
 };
 use crate::{
     base::{
@@ -52,21 +62,51 @@ use crate::{
         tasks::{Restarts, Tasks},
     },
     lease::{kubernetes::KubernetesRegister, store::RegisterStore},
-    network::tls::read_fingerprint,
 };
 
 /// The register and the files are looked at this often, also without a hint that something changed.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// A new primary that does not let clients in yet is asked this often.
 const ASK_EVERY: Duration = Duration::from_millis(50);
-/// PgBouncer starts within this.
-const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// Nodes lead new clients to a pod that ends for so long.
-const NODES_LEARN: Duration = Duration::from_secs(1);
-/// A pod that ends serves on for so long while it has long transactions or sessions.
-const SERVE_ON: Duration = Duration::from_secs(40);
-/// Then the last ones may take so long. Together that is within the pod's grace period.
-const END_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// What the tasks of a pooler share. A clone is a handle to the same values.
+#[derive(Clone)]
+struct Shared {
+    /// Its own pod.
+    pod: String,
+    /// It has PgBouncer's settings and its socket.
+    folder: PathBuf,
+    /// With it, this process logs in to PgBouncer as the poolers' role.
+    password: String,
+    listing: watch::Sender<Listing>,
+    /// None until a configuration has passed its trial.
+    accepted: watch::Sender<Option<Accepted>>,
+    tuning: watch::Sender<Tuning>,
+    status: watch::Sender<PoolerStatus>,
+    /// The fingerprint of the certificates that PgBouncer has read.
+    loaded: watch::Sender<String>,
+    /// The other poolers that have answered this one.
+    met: watch::Sender<BTreeSet<String>>,
+}
+
+impl Shared {
+    fn prepare() -> io::Result<Self> {
+        let pod = std::env::var("POD_NAME").map_err(|error| io::Error::other(format!("POD_NAME: {error}")))?;
+        let folder = Path::new(paths::RUN).join("pooler");
+        fs::create_dir_all(&folder)?;
+        Ok(Self {
+            password: write_users(&folder)?,
+            folder,
+            listing: watch::Sender::new(Listing::read_mounted()?),
+            accepted: watch::Sender::default(),
+            tuning: watch::Sender::default(),
+            status: watch::Sender::new(PoolerStatus { pod: pod.clone(), ..PoolerStatus::default() }),
+            loaded: watch::Sender::default(),
+            met: watch::Sender::default(),
+            pod,
+        })
+    }
+}
 
 /// Runs until the pod ends.
 #[must_use]
@@ -81,31 +121,25 @@ pub fn run() -> ExitCode {
 
 async fn serve() -> io::Result<ExitCode> {
     let signals = EndSignals::listen()?;
-    let config = read_config(Path::new(paths::POOLER_CONFIG))?;
+    if let Err(error) = raise_file_limit() {
+        tracing::warn!(%error, "failed to raise the limit of open files, so fewer clients may fit than max_client_conn");
+    }
+    let shared = Shared::prepare()?;
+    let config = shared.listing.borrow().config.clone();
     let client = kube::Client::try_default().await.map_err(io::Error::other)?;
-    let pod = std::env::var("POD_NAME").map_err(|error| io::Error::other(format!("POD_NAME: {error}")))?;
-    let (listed, mut peers) = watch::channel(PoolerPeers::default());
-    let maps = kube::Api::namespaced(client.clone(), &config.namespace);
+    let register = Arc::new(KubernetesRegister::new(client.clone(), &config.namespace, &config.cluster));
+    let _tasks = start_tasks(&shared, client, &register).await;
     let is_for_primary = config.target == PoolerTarget::Primary;
-    let own_map = format!("{}-pooler{}", config.cluster, if is_for_primary { "" } else { "-ro" });
-    let register = Arc::new(KubernetesRegister::new(client, &config.namespace, &config.cluster));
-    let mut tasks = Tasks::on(&Handle::current(), &Restarts::default());
-    tasks.keep("peer-watch", &(maps, own_map, listed), |(maps, name, listed)| watch_peers(maps, name, listed));
-    tasks.keep("lease-watch", &register, |register| async move { register.watch().await });
-    let (loaded, fingerprint) = watch::channel(String::new());
-    tasks.keep("api", &fingerprint, api::serve);
-    let folder = Path::new(paths::RUN).join("pooler");
-    fs::create_dir_all(&folder)?;
-    tasks.keep("metrics", &folder, metrics::serve);
-    let mut end = pin!(await_end(signals, folder.clone()));
-    let (mut relays, mut replicas) = (Relays::default(), Replicas::default());
-    let mut pooler =
-        Pooler { pod, folder, leads_to: None, written: None, loaded, child: None, pause: None, pools_sessions: false };
+    let mut end = pin!(await_end(signals, shared.folder.clone()));
+    let (mut listing, mut accepted) = (shared.listing.subscribe(), shared.accepted.subscribe());
+    let mut tuning = shared.tuning.subscribe();
+    let (mut bouncer, mut relays, mut replicas) =
+        (Bouncer::new(shared.clone()), Relays::default(), Replicas::default());
     let (mut known, mut is_current) = (Register::default(), false);
     loop {
-        let listed = peers.borrow_and_update().clone();
-        relays.keep(&listed, &pooler.folder)?;
-        if !is_current || pooler.leads_to.is_none() {
+        let peers = listing.borrow_and_update().peers.clone();
+        relays.keep(&peers, &shared.folder)?;
+        if !is_current || bouncer.is_waiting() {
             match register.read().await {
                 Ok(seen) => (known, is_current) = (seen.register, true),
                 // Whoever is primary goes on without the API server, and so do its clients.
@@ -113,27 +147,27 @@ async fn serve() -> io::Result<ExitCode> {
             }
         }
         if is_for_primary {
-            pooler.follow(&known, &listed).await?;
+            follow(&mut bouncer, &known, &peers).await?;
         } else {
-            let server = replicas
-                .choose(&known, &listed, &pooler.pod)
-                .map_or_else(|| name_replica_service(&config), str::to_owned);
-            pooler.keep_settings(&server, &listed).await?;
-            replicas.leave_former(&known, &pooler.folder).await;
+            let chosen = replicas.choose(&known, &peers, &shared.pod);
+            bouncer.lead(&chosen.map_or_else(|| name_replica_service(&config), str::to_owned), None, &peers).await?;
+            replicas.leave_former(&known, &shared.folder).await;
         }
-        let primary =
-            find_leader(&known).filter(|_| is_for_primary).and_then(|leader| leader.address).map(Instance::at);
-        let is_waiting = pooler.leads_to.is_none();
+        let has_settings = accepted.borrow().is_some();
+        let leader = find_leader(&known).filter(|_| is_for_primary && has_settings);
+        let (primary, is_waiting) = (leader.and_then(|leader| leader.address).map(Instance::at), bouncer.is_waiting());
         tokio::select! {
             () = register.changed() => is_current = false,
-            Ok(()) = peers.changed() => {}
+            Ok(()) = listing.changed() => {}
+            Ok(()) = accepted.changed() => {}
+            Ok(()) = tuning.changed() => {}
             () = sleep(LOOK_EVERY) => {}
             () = replicas.await_change(&known, &config), if !is_for_primary => {}
             Some(()) = OptionFuture::from(primary.map(Instance::await_admission)), if is_waiting => {}
             // The register tells of a crash only later, and PgBouncer turns clients away unless it is paused.
-            Some(()) = OptionFuture::from(primary.map(Instance::await_crash)), if !is_waiting => pooler.pause(None),
-            () = &mut end => return pooler.end().await,
-            code = pooler.ended() => {
+            Some(()) = OptionFuture::from(primary.map(Instance::await_crash)), if !is_waiting => bouncer.pause(None),
+            () = &mut end => return bouncer.end().await.map(|()| ExitCode::SUCCESS),
+            code = bouncer.ended() => {
                 tracing::error!(code, "PgBouncer ended");
                 return Ok(ExitCode::FAILURE);
             }
@@ -141,147 +175,50 @@ async fn serve() -> io::Result<ExitCode> {
     }
 }
 
-/// Returns when PgBouncer is to shut down. From then on it takes no cancel request, so long queries get their time first.
-async fn await_end(mut signals: EndSignals, folder: PathBuf) {
-    signals.recv().await;
-    sleep(NODES_LEARN).await;
-    if let Ok(Err(error)) = timeout(SERVE_ON, await_long_clients(&folder)).await {
-        tracing::warn!(error = %describe_chain(&error), "failed to ask PgBouncer for its clients");
+/// The tasks run until the result is dropped.
+async fn start_tasks(shared: &Shared, client: kube::Client, register: &Arc<KubernetesRegister>) -> Tasks {
+    let mut listing = shared.listing.subscribe();
+    let config = listing.borrow().config.clone();
+    let name = format!("{}-pooler{}", config.cluster, if config.target == PoolerTarget::Primary { "" } else { "-ro" });
+    let watched = (kube::Api::namespaced(client, &config.namespace), name, shared.listing.clone());
+    let mut tasks = Tasks::on(&Handle::current(), &Restarts::default());
+    tasks.keep("config-watch", &watched, |(maps, name, listing)| watch_listing(maps, name, listing));
+    tasks.keep("lease-watch", register, |register| async move { register.watch().await });
+    // Some settings take effect only at PgBouncer's start, so that should not use an outdated copy.
+    if timeout(LOOK_EVERY, listing.changed()).await.is_err() {
+        tracing::warn!(
+            "the pooler begins with the mounted copy of its ConfigMap, because the API server has not answered"
+        );
     }
+    tasks.keep("settings", shared, keep_accepting);
+    tasks.keep("api", shared, api::serve);
+    tasks.keep("metrics", shared, |shared| metrics::serve(shared.folder, shared.listing.subscribe()));
+    tasks.keep("pools", shared, pools::watch_pools);
+    tasks.keep("peers", shared, witness::meet_peers);
+    tasks
+}
+
+async fn follow(bouncer: &mut Bouncer, register: &Register, peers: &PoolerPeers) -> io::Result<()> {
+    let Some(leader) = find_leader(register) else {
+        let is_planned = register.handover.is_some() && !register.state().is_term_over();
+        let holder = register.holder.as_ref().and_then(|holder| holder.address).map(Instance::at);
+        bouncer.pause(if is_planned { holder } else { None });
+        return Ok(());
+    };
+    // Where the address is not known yet, PgBouncer finds out.
+    if let Some(address) = leader.address.filter(|_| !bouncer.leads_to(leader))
+        && !Instance::at(address).admits_clients().await
+    {
+        bouncer.pause(None);
+        return Ok(());
+    }
+    bouncer.lead(&leader.pod, Some(leader), peers).await
 }
 
 /// The instance that clients are to be led to, once it lets them in.
 fn find_leader(register: &Register) -> Option<&Holder> {
     let is_leading = !register.state().is_moving();
     register.holder.as_ref().filter(|_| is_leading)
-}
-
-struct Pooler {
-    /// Its own pod.
-    pod: String,
-    /// PgBouncer's settings and its socket.
-    folder: PathBuf,
-    /// The pod that clients are led to; None while they wait.
-    leads_to: Option<String>,
-    /// What PgBouncer has read.
-    written: Option<(String, Certificates)>,
-    /// The fingerprint of the certificates that PgBouncer has accepted.
-    loaded: watch::Sender<String>,
-    child: Option<Child>,
-    pause: Option<Pause>,
-    /// PgBouncer runs in mode `session`.
-    pools_sessions: bool,
-}
-
-impl Pooler {
-    async fn follow(&mut self, register: &Register, peers: &PoolerPeers) -> io::Result<()> {
-        let Some(leader) = find_leader(register) else {
-            let is_planned = register.handover.is_some() && !register.state().is_term_over();
-            let holder = register.holder.as_ref().and_then(|holder| holder.address).map(Instance::at);
-            self.pause(if is_planned { holder } else { None });
-            return Ok(());
-        };
-        let is_new = self.leads_to.as_ref() != Some(&leader.pod);
-        // Where it is not known yet, PgBouncer finds out.
-        if let Some(address) = leader.address.filter(|_| is_new)
-            && !Instance::at(address).admits_clients().await
-        {
-            self.pause(None);
-            return Ok(());
-        }
-        self.keep_settings(&leader.pod, peers).await
-    }
-
-    /// Leads clients to `server`, with the settings and certificates that are mounted now.
-    async fn keep_settings(&mut self, server: &str, peers: &PoolerPeers) -> io::Result<()> {
-        let config = read_config(Path::new(paths::POOLER_CONFIG))?;
-        let wanted = (render_settings(&config, server, &self.pod, peers, &self.folder), Certificates::read(&config)?);
-        if self.leads_to.as_deref() != Some(server) || self.written.as_ref() != Some(&wanted) {
-            self.lead(&config, server, wanted).await?;
-        }
-        Ok(())
-    }
-
-    /// Clients wait once their transactions have ended: when the `leaving` primary is about to stop, or from now on.
-    fn pause(&mut self, leaving: Option<Instance>) {
-        if self.leads_to.take().is_some() {
-            self.pause = Some(Pause::plan(self.folder.clone(), leaving, self.pools_sessions));
-        } else if let (Some(pause), None) = (&self.pause, leaving) {
-            pause.begin_now();
-        }
-    }
-
-    /// Starts PgBouncer, or has it read its settings anew and go on.
-    async fn lead(&mut self, config: &PoolerConfig, pod: &str, wanted: (String, Certificates)) -> io::Result<()> {
-        if config.parameters.contains_key(settings::PEER_ID) {
-            tracing::warn!("spec.pooler.parameters.peer_id is ignored, because each pod has its own: leave it out");
-        }
-        wanted.1.write(&self.folder)?;
-        fs::write(self.folder.join(settings::FILE), &wanted.0)?;
-        let was_paused = self.pause.take().is_some_and(Pause::end);
-        self.pools_sessions = config.pool_mode == "session";
-        let mut is_accepted = true;
-        if self.child.is_none() {
-            self.child = Some(start_pgbouncer(&self.folder).await?);
-        } else {
-            match run_on_console(&self.folder, "RELOAD").await {
-                // It has read where to lead, and keeps the certificate that it had. A restart would fail on the same files.
-                Err(error) if error.as_db_error().is_some() => {
-                    tracing::error!(error = %describe_chain(&error), "PgBouncer refuses a parameter or the certificate of spec.pooler");
-                    is_accepted = false;
-                }
-                reloaded => reloaded.map_err(io::Error::other)?,
-            }
-            if was_paused && let Err(error) = run_on_console(&self.folder, "RESUME").await {
-                tracing::warn!(error = %describe_chain(&error), "failed to have clients go on");
-            }
-        }
-        if is_accepted {
-            self.loaded.send_replace(read_fingerprint(&self.folder, "pooler.crt")?);
-        }
-        match config.target {
-            PoolerTarget::Primary => tracing::info!(cluster = config.cluster, pod, "clients are led to the primary"),
-            PoolerTarget::Replicas => {
-                tracing::info!(cluster = config.cluster, server = pod, "clients are led to the replicas")
-            }
-        }
-        (self.leads_to, self.written) = (Some(pod.to_owned()), Some(wanted));
-        Ok(())
-    }
-
-    async fn ended(&mut self) -> Option<i32> {
-        match &mut self.child {
-            Some(child) => child.wait().await.ok().and_then(|status| status.code()),
-            None => std::future::pending().await,
-        }
-    }
-
-    /// The pod ends: clients finish their transactions.
-    async fn end(mut self) -> io::Result<ExitCode> {
-        let Some(mut child) = self.child.take() else { return Ok(ExitCode::SUCCESS) };
-        if let Some(pid) = child.id().and_then(|id| i32::try_from(id).ok()) {
-            kill(Pid::from_raw(pid), Signal::SIGINT)?;
-        }
-        match timeout(END_TIMEOUT, child.wait()).await {
-            Ok(ended) => ended.map(drop)?,
-            Err(_) => child.kill().await?,
-        }
-        Ok(ExitCode::SUCCESS)
-    }
-}
-
-/// Returns once it takes commands: the next change of the peers may follow at once.
-async fn start_pgbouncer(folder: &Path) -> io::Result<Child> {
-    let child = Command::new("pgbouncer").arg(folder.join(settings::FILE)).kill_on_drop(true).spawn();
-    let mut child = child.map_err(|error| {
-        io::Error::new(error.kind(), format!("failed to run pgbouncer: {error}; spec.pooler.image must have it"))
-    })?;
-    let why = tokio::select! {
-        () = await_console(folder) => return Ok(child),
-        status = child.wait() => status?.to_string(),
-        () = sleep(START_TIMEOUT) => "no answer in time".to_owned(),
-    };
-    Err(io::Error::other(format!("PgBouncer did not start: {why}")))
 }
 
 #[cfg(test)]

@@ -8,41 +8,18 @@ use std::{
     time::Duration,
 };
 
-use futures::StreamExt;
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{
-    Api,
-    runtime::{WatchStreamExt, watcher},
-};
 use pgherd_core::agent_api::{POSTGRES_PORT, PoolerPeers};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpStream, UnixListener, UnixStream},
-    sync::watch,
     time::timeout,
 };
 use tokio_util::task::AbortOnDropHandle;
 
 /// In the pooler's folder: a socket for each peer, whose port is the peer's ID.
 const SOCKETS: &str = "peers";
-/// A watch that died silently is replaced after this.
-const WATCH_SECONDS: u32 = 30;
 /// PgBouncer's default `cancel_wait_timeout`.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Follows the list that the operator keeps in the ConfigMap `name`. The mounted copy can be a minute late.
-pub(super) async fn watch_peers(api: Api<ConfigMap>, name: String, peers: watch::Sender<PoolerPeers>) {
-    let config = watcher::Config::default().timeout(WATCH_SECONDS).fields(&format!("metadata.name={name}"));
-    let mut maps = Box::pin(watcher(api, config).default_backoff().applied_objects());
-    while let Some(map) = maps.next().await {
-        match map.map(|map| map.data?.get(PoolerPeers::KEY).map(|text| serde_json::from_str(text))) {
-            Ok(Some(Ok(listed))) => _ = peers.send_replace(listed),
-            Ok(None) => {}
-            Ok(Some(Err(error))) => tracing::warn!(%error, name, "failed to parse the list of poolers"),
-            Err(error) => tracing::warn!(%error, name, "failed to watch the list of poolers"),
-        }
-    }
-}
 
 /// The section `[peers]` of PgBouncer's settings. `pool_size` bounds the requests in flight; its default is the far lower one for queries.
 pub(super) fn render_peers(peers: &PoolerPeers, folder: &Path) -> String {

@@ -77,6 +77,18 @@ impl Instance {
         }
     }
 
+    /// How long ago a prepared statement has last failed there because its result had changed. None if none has, or if the agent does not
+    /// say that, as up to 0.10.0.
+    pub(super) async fn age_of_stale_plan(self) -> Option<Duration> {
+        let read = async {
+            let (_, mut stream) = self.ask("/plansz").await.ok().filter(|(status, _)| *status == StatusCode::OK)?;
+            let mut rest = String::new();
+            stream.read_to_string(&mut rest).await.ok()?;
+            rest.split_once("\r\n\r\n")?.1.parse().ok().map(Duration::from_millis)
+        };
+        timeout(ANSWER_TIMEOUT, read).await.ok()?
+    }
+
     async fn is_ready(self, path: &str, time_limit: Duration) -> bool {
         matches!(timeout(time_limit, self.ask(path)).await, Ok(Ok((StatusCode::OK, _))))
     }

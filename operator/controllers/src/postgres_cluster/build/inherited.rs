@@ -105,7 +105,7 @@ mod tests {
         );
         let set = build(&cluster).stateful_set.spec.unwrap();
         assert!(set.template.metadata.unwrap().labels.unwrap().contains_key("app.kubernetes.io/instance"));
-        let secret = build_app_secret(&cluster, &AppRole::new("password".into()), "ca").metadata;
+        let secret = build_app_secret(&cluster, &AppRole::new("password".into()), "ca", &Default::default()).metadata;
         for metadata in set.volume_claim_templates.unwrap().into_iter().map(|claim| claim.metadata).chain([secret]) {
             let (labels, annotations) = (metadata.labels.unwrap(), metadata.annotations.unwrap());
             assert!(

@@ -1,8 +1,9 @@
 //! Fits the objects that follow from the spec to what exists already. Pure.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Service};
+use pgherd_core::agent_api::{ParameterRecord, PoolerTarget};
 
 use super::{
     BuildInput, Resources,
@@ -34,6 +35,8 @@ pub struct Live<'a> {
     pub are_ids_assigned: bool,
     /// What the NetworkPolicy depends on.
     pub neighbours: Neighbours,
+    /// What each Deployment of poolers has made of the user's parameters.
+    pub pooler_parameters: BTreeMap<PoolerTarget, &'a ParameterRecord>,
 }
 
 pub(super) fn fit_to_live(resources: &mut Resources, input: &BuildInput<'_>) {
@@ -50,6 +53,12 @@ pub(super) fn fit_to_live(resources: &mut Resources, input: &BuildInput<'_>) {
         if !keep_leading(service, existing.map(Arc::as_ref)) {
             keep_pin(service, &input.cluster.name, &live.pins);
         }
+    }
+    for pooler in &mut resources.poolers {
+        let record =
+            live.pooler_parameters.get(&pooler.target).filter(|record| ***record != ParameterRecord::default());
+        let file = record.map(|record| (ParameterRecord::KEY.to_owned(), serde_json::json!(record).to_string()));
+        pooler.config_map.data.get_or_insert_default().extend(file);
     }
     if live.are_ids_assigned && input.cluster.pods.run_as.is_none() {
         leave_ids_out(resources.stateful_set.spec.as_mut().and_then(|set| set.template.spec.as_mut()));

@@ -18,7 +18,10 @@ use k8s_openapi::{
     },
 };
 use kube::{Resource, api::ObjectMeta};
-use pgherd_core::agent_api::{METRICS_PORT, POSTGRES_PORT, PoolerConfig, PoolerTarget, paths};
+use pgherd_core::{
+    agent_api::{METRICS_PORT, POSTGRES_PORT, PoolerConfig, PoolerTarget, paths},
+    pooling::keepalives::Keepalives,
+};
 use pgherd_crds::{
     names::{self, MANAGER, keys},
     v1alpha1::postgres_cluster::PoolMode,
@@ -40,7 +43,8 @@ use crate::{
     postgres_cluster::validate::{ValidatedCluster, ValidatedPooler},
 };
 
-const POOLER_JSON: &str = "pooler.json";
+/// PgBouncer reads these settings only when it starts. So a change of one of them replaces the pods.
+const READ_AT_START: [&str; 5] = ["disable_pqexec", "pkt_buf", "resolv_conf", "so_reuseport", "track_extra_parameters"];
 const CONTAINER: &str = "pgbouncer";
 /// The init container whose termination message is the version of PgBouncer.
 pub const VERSION_CONTAINER: &str = "version";
@@ -52,6 +56,12 @@ pub fn pooler_name(cluster: &str, target: PoolerTarget) -> String {
         PoolerTarget::Primary => names::pooler(cluster),
         PoolerTarget::Replicas => names::replica_pooler(cluster),
     }
+}
+
+/// The Secret with a copy of the last certificate of `tlsSecretRef` that could be used.
+#[must_use]
+pub fn kept_certificate_name(cluster: &str, target: PoolerTarget) -> String {
+    format!("{}-kept-tls", pooler_name(cluster, target))
 }
 
 /// The value of the label `app.kubernetes.io/name` on the pods.
@@ -117,7 +127,8 @@ pub fn build_pooler(
         inherit(&mut metadata, &cluster.pods);
         metadata
     };
-    let mut of_pods = ObjectMeta { labels: Some(labels.clone()), ..ObjectMeta::default() };
+    let annotations = render_read_at_start(pooler).map(|text| [(keys::CONFIG.to_owned(), text)].into());
+    let mut of_pods = ObjectMeta { labels: Some(labels.clone()), annotations, ..ObjectMeta::default() };
     inherit(&mut of_pods, &cluster.pods);
     let replicas = i32::try_from(pooler.instances).ok();
     let instances = pooler.instances;
@@ -153,7 +164,7 @@ pub fn build_pooler(
         role_binding: rbac::build_binding(cluster, metadata(), &name),
         config_map: ConfigMap {
             metadata: metadata(),
-            data: Some([(POOLER_JSON.to_owned(), render_config(cluster, pooler)?)].into()),
+            data: Some([(PoolerConfig::KEY.to_owned(), render_config(cluster, pooler)?)].into()),
             ..ConfigMap::default()
         },
         service: build_pooler_service(cluster, name.clone(), labels.clone()),
@@ -168,6 +179,11 @@ pub fn build_pooler(
             ..PodDisruptionBudget::default()
         },
     })
+}
+
+fn render_read_at_start(pooler: &ValidatedPooler) -> Option<String> {
+    let parameters = pooler.parameters.iter().filter(|(name, _)| READ_AT_START.contains(&name.as_str()));
+    parameters.map(|(name, value)| format!("{name}={value}")).reduce(|all, next| format!("{all}; {next}"))
 }
 
 /// Poolers read it again when it changes.
@@ -187,6 +203,8 @@ fn render_config(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Result
         plain_clients: cluster.plain_clients,
         has_own_certificate: pooler.tls_secret.is_some(),
         serves_metrics: cluster.monitoring.is_some(),
+        instances: Some(pooler.instances),
+        keepalives: Keepalives::of_postgres(&cluster.parameters),
     };
     serde_json::to_string_pretty(&config).map_err(BuildError::RenderConfig)
 }
@@ -196,10 +214,13 @@ fn list_files(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Files {
     files.add_program();
     files.add_api_token();
     files.add_config_map("config", &pooler_name(&cluster.name, pooler.target), folder_of(paths::POOLER_CONFIG));
-    let keys = ["tls.crt", "tls.key", paths::SERVER_CA, "pooler.crt", "pooler.key"];
+    let keys = ["ca.crt", "tls.crt", "tls.key", paths::SERVER_CA, "pooler.crt", "pooler.key"];
     files.add_secret("tls", SecretFiles::required(&names::tls_secret(&cluster.name), &keys), paths::TLS);
     if let Some(secret) = &pooler.tls_secret {
-        files.add_secret("own-tls", SecretFiles::required(secret, &["tls.crt", "tls.key"]), paths::POOLER_TLS);
+        // A pod starts with the copy if the user's Secret is broken or missing.
+        let (kept, keys) = (kept_certificate_name(&cluster.name, pooler.target), ["tls.crt", "tls.key"]);
+        files.add_secret("own-tls", SecretFiles::optional(secret, &keys), paths::POOLER_TLS);
+        files.add_secret("kept-tls", SecretFiles::optional(&kept, &keys), paths::POOLER_KEPT_TLS);
     }
     files
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::api::ObjectMeta;
-use pgherd_core::postgres::connection::{Connection, render_connection};
 use pgherd_crds::names;
 
-use super::{metadata, services::POSTGRES_PORT};
+use super::metadata;
 use crate::{
+    connection_secret::{Login, SecretShape},
     pod::{extras::PodExtras, tracking::inherit_untracked},
     postgres_cluster::{tls::SecretData, validate::ValidatedCluster},
 };
@@ -47,31 +47,31 @@ impl AppRole {
 
 /// `<cluster>-app`: how an application connects, in the words of its driver. `ca` is the certificate of the cluster's CA.
 #[must_use]
-pub fn build_app_secret(cluster: &ValidatedCluster, role: &AppRole, ca: &str) -> Secret {
-    let host = |service: String| format!("{service}.{}.svc", cluster.namespace);
-    let keys = render_connection(&Connection {
-        user: &role.username,
-        password: &role.password,
-        database: &role.dbname,
-        host: &host(names::rw_service(&cluster.name)),
-        replica_host: &host(names::ro_service(&cluster.name)),
-        port: POSTGRES_PORT,
-        ca,
-    });
-    let data = keys.into_iter().map(|(key, value)| (key, value.into_bytes())).collect();
-    build_secret(cluster, names::app_secret(&cluster.name), "kubernetes.io/basic-auth", &data)
+pub fn build_app_secret(cluster: &ValidatedCluster, role: &AppRole, ca: &str, shape: &SecretShape) -> Secret {
+    let AppRole { username: user, password, dbname: database } = role;
+    let login = Login { cluster: &cluster.name, namespace: &cluster.namespace, user, password, database, ca };
+    let mut secret =
+        build_secret(cluster, names::app_secret(&cluster.name), "kubernetes.io/basic-auth", &SecretData::new());
+    shape.fill_in(&mut secret, &login);
+    secret
 }
 
 /// `<cluster>-ca`: never mounted.
 #[must_use]
 pub fn build_ca_secret(cluster: &ValidatedCluster, data: &SecretData) -> Secret {
-    build_secret(cluster, names::ca_secret(&cluster.name), "Opaque", data)
+    build_opaque_secret(cluster, names::ca_secret(&cluster.name), data)
 }
 
 /// `<cluster>-tls`: mounted by every instance.
 #[must_use]
 pub fn build_tls_secret(cluster: &ValidatedCluster, data: &SecretData) -> Secret {
-    build_secret(cluster, names::tls_secret(&cluster.name), "Opaque", data)
+    build_opaque_secret(cluster, names::tls_secret(&cluster.name), data)
+}
+
+/// A Secret with certificates and their keys.
+#[must_use]
+pub fn build_opaque_secret(cluster: &ValidatedCluster, name: String, data: &SecretData) -> Secret {
+    build_secret(cluster, name, "Opaque", data)
 }
 
 fn build_secret(cluster: &ValidatedCluster, name: String, type_: &str, data: &SecretData) -> Secret {

@@ -57,7 +57,10 @@ fn the_secrets() {
     let cluster = validated(MINIMAL);
     let data = [("ca.crt".to_owned(), b"certificate".to_vec())].into();
     let role = secrets::AppRole::new("PASSWORD".into());
-    insta::assert_yaml_snapshot!("secret_app", readable(secrets::build_app_secret(&cluster, &role, "PEM")));
+    insta::assert_yaml_snapshot!(
+        "secret_app",
+        readable(secrets::build_app_secret(&cluster, &role, "PEM", &Default::default()))
+    );
     insta::assert_yaml_snapshot!("secret_ca", readable(secrets::build_ca_secret(&cluster, &data)));
     insta::assert_yaml_snapshot!("secret_tls", readable(secrets::build_tls_secret(&cluster, &data)));
 }

@@ -78,6 +78,7 @@ impl Round<'_> {
             let mut observed = observe(self.context, self.cluster, self.identity, watched.take())
                 .await
                 .map_err(ReconcileError::Observe)?;
+            memory.poolers.fill_in(self.cluster, &mut observed.poolers);
             if let Some(message) = await_discarded_cluster(self.context, self.cluster, &observed) {
                 let status = build_waiting_status(self.object, Reason::VolumesGoing, &message, self.now);
                 return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, idle: None });
@@ -206,6 +207,7 @@ impl Round<'_> {
                     observed.pods.iter().filter_map(|pod| pod.node.as_ref()).all(|node| !draining.contains(node))
                 }),
                 neighbours: observe_neighbours(&context.stores, cluster),
+                pooler_parameters: observed.poolers.iter().map(|(target, seen)| (*target, &seen.parameters)).collect(),
                 are_ids_assigned: are_assigned(
                     context.settings.assigned_ids,
                     stateful_set,

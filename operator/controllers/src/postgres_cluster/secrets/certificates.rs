@@ -20,7 +20,7 @@ use crate::{
             Certificates, SERVER, SecretData, ServerCertificate, TlsError, WantedCertificates,
             choice::{Choice, Verdict, choose_certificate},
             expiry::{InUse, UsedCertificate, list_own},
-            given::{check_client_ca, check_for_pooler, needed_hosts},
+            given::{check_client_ca, needed_hosts},
             plan_certificates, read_identity,
             replacement::{Stage, advance, take_request},
             server_hosts, sign_by_other,
@@ -88,7 +88,13 @@ impl Secrets<'_> {
         self.put(ca, ca_data.as_ref() == Some(&planned.ca), build_ca_secret(cluster, &planned.ca)).await?;
         self.put(tls, tls_data.as_ref() == Some(&planned.tls), build_tls_secret(cluster, &planned.tls)).await?;
 
-        let Findings { mut report, unusable, presents_given, .. } = found;
+        let Findings { mut report, mut unusable, presents_given, .. } = found;
+        for pooler in &cluster.poolers {
+            match self.keep_pooler_certificate(pooler).await? {
+                Ok(used) => report.used.extend(used),
+                Err(why) => unusable.push(why),
+            }
+        }
         report.replacement = describe(&planned.ca, wait.unwrap_or_else(Wait::for_pods));
         let in_use = InUse { server: !presents_given, pooler: !cluster.poolers.is_empty() };
         report.used.extend(list_own(&planned, [&ca_name, &tls_name], in_use));
@@ -116,7 +122,6 @@ impl Secrets<'_> {
         let mut planned =
             plan_certificates(&wanted, ca, tls, now).map_err(|error| unusable_or_failed(cluster, error))?;
         self.choose_client_ca(&mut planned.tls, &mut found).await?;
-        self.check_pooler_certificates(&mut found).await?;
         Ok((planned, found))
     }
 
@@ -183,21 +188,6 @@ impl Secrets<'_> {
         Ok(())
     }
 
-    /// Poolers that run keep the certificate that they have, so a bad one would show only at their next start.
-    async fn check_pooler_certificates(&self, found: &mut Findings) -> Result<(), SecretsError> {
-        for pooler in &self.cluster.poolers {
-            let Some(name) = &pooler.tls_secret else { continue };
-            match self.read_given(name).await?.and_then(|given| check_for_pooler(&given).map(|()| given)) {
-                Ok(given) => found.report.used.extend(UsedCertificate::of_leaf(name, &given, SERVER[0])),
-                Err(why) => found.unusable.push(format!(
-                    "the Secret {name} of {}.tlsSecretRef can't be used: {why}. No pooler can start until that is corrected",
-                    pooler.field()
-                )),
-            }
-        }
-        Ok(())
-    }
-
     /// The private CAs of the object stores. Only their expiry is of interest, so one that can't be read stops nothing.
     async fn read_store_authorities(&self) -> Vec<UsedCertificate> {
         let cluster = self.cluster;
@@ -231,7 +221,7 @@ impl Secrets<'_> {
         Ok(ServerCertificate::Given(signed))
     }
 
-    async fn read_given(&self, name: &str) -> Result<Result<SecretData, String>, SecretsError> {
+    pub(super) async fn read_given(&self, name: &str) -> Result<Result<SecretData, String>, SecretsError> {
         Ok(self.read_other(name).await?.ok_or_else(|| "it does not exist".to_owned()))
     }
 }

@@ -50,7 +50,7 @@ use self::{
     collations::collations_current,
     current::instances_current,
     damage::data_intact,
-    pooler::{find_awaited, pooler_available, pooler_secure},
+    pooler::{find_awaited, pooler_available, pooler_secure, pools_have_room},
     primary::primary_available,
     ready::{Parts, build_ready, find_unended, find_unready, find_unrouted},
     replicas::replicas_ready,
@@ -148,6 +148,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(standby::ready_to_take_over(input).filter(|_| is_following));
     all.extend(list_warnings(input, members));
     all.extend(pooler);
+    all.extend(pools_have_room(input));
     all.extend(pooler_secure(input));
     all.extend(roles);
     all.extend(scripts);

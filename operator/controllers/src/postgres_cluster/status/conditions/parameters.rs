@@ -1,10 +1,10 @@
-//! Parameters with which instances don't run as the spec says.
+//! Parameters with which instances or poolers don't run as the spec says.
 
 use std::collections::BTreeSet;
 
 use pgherd_core::postgres::parameters::is_reserved;
 
-use super::StatusInput;
+use super::{StatusInput, pooler::name_refused_settings};
 use crate::postgres_cluster::observe::ObservedPod;
 
 /// Instances of other versions may say other things of the same parameter.
@@ -16,6 +16,7 @@ pub(super) fn name_refused(input: &StatusInput<'_>) -> BTreeSet<String> {
              without it"
         )
     })
+    .chain(name_refused_settings(input))
     .collect()
 }
 

@@ -1,15 +1,15 @@
-//! The conditions `PoolerAvailable` and `PoolerSecure`.
+//! The conditions `PoolerAvailable`, `PoolsHaveRoom` and `PoolerSecure`, and the settings that PgBouncer refuses.
 
-use pgherd_core::agent_api::lets_clients_change_roles;
+use pgherd_core::agent_api::{ParameterFault, PoolName, lets_clients_change_roles};
 use pgherd_crds::{
     Reason,
     v1alpha1::{
-        conditions::{POOLER_AVAILABLE, POOLER_SECURE, READY},
+        conditions::{POOLER_AVAILABLE, POOLER_SECURE, POOLS_HAVE_ROOM, READY},
         postgres_cluster::PoolMode,
     },
 };
 
-use super::{Draft, StatusInput, Why};
+use super::{Draft, StatusInput, Why, name_some};
 use crate::{
     condition::Status,
     postgres_cluster::{build::pooler::pooler_name, validate::ValidatedPooler},
@@ -38,6 +38,44 @@ fn find_unavailable(input: &StatusInput<'_>, pooler: &ValidatedPooler) -> Option
     let name = pooler_name(&input.cluster.name, pooler.target);
     let message = format!("Deployment {name}: {}", seen.problem.as_deref().unwrap_or("no pod is ready"));
     Some(Draft::new(POOLER_AVAILABLE, status, reason, message))
+}
+
+/// One sentence for each setting that a pooler runs without.
+pub(super) fn name_refused_settings(input: &StatusInput<'_>) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for pooler in &input.cluster.poolers {
+        let (Some(seen), field) = (input.observed.poolers.get(&pooler.target), pooler.field()) else { continue };
+        for (name, refused) in &seen.parameters.refused {
+            let why = match refused.fault {
+                ParameterFault::UnknownName => "PgBouncer has no such setting".to_owned(),
+                ParameterFault::BadValue => format!("PgBouncer refuses the value {:?}", refused.value),
+            };
+            let meanwhile =
+                seen.parameters.accepted.get(name).map_or("without it".to_owned(), |it| format!("with {it:?}"));
+            sentences
+                .push(format!("{field}.parameters.{name}: {why}. Correct it; until then the poolers run {meanwhile}"));
+        }
+        sentences.extend(seen.certificate_fault.as_ref().map(|why| {
+            format!("{field}.tlsSecretRef: PgBouncer can't use the certificate: {why}. Correct the Secret; until then running poolers keep theirs")
+        }));
+    }
+    sentences
+}
+
+/// A hint, like [`pooler_secure`]. It is only there while it is False.
+pub(super) fn pools_have_room(input: &StatusInput<'_>) -> Option<Draft> {
+    let mut full = Vec::new();
+    for (target, seen) in &input.observed.poolers {
+        // The operator has just started.
+        let Some(pools) = &seen.full_pools else { return input.published(POOLS_HAVE_ROOM).map(Draft::kept) };
+        let pooler = pooler_name(&input.cluster.name, *target);
+        full.extend(
+            pools.iter().map(|PoolName { database, role }| format!("role {role} in database {database} at {pooler}")),
+        );
+    }
+    let message =
+        format!("clients wait because all server connections of these pools are in use: {}", name_some(&full));
+    (!full.is_empty()).then(|| Draft::new(POOLS_HAVE_ROOM, Status::False, Reason::PoolFull, message))
 }
 
 /// A hint, which has no part in `Ready` or in `attention`. It is there while a pod runs such a version.

@@ -125,7 +125,8 @@ fn a_pgbouncer_with_the_known_flaw_is_named_only_in_mode_transaction_and_the_clu
     {
         let spec = format!("{{instances: 3, storage: {{size: 10Gi}}, pooler: {{mode: {mode}}}}}");
         let mut round = Round::new(&spec, settled(at(1), "1", 0));
-        *round.pooler() = ObservedPooler { serves: true, problem: None, versions: [version.to_owned()].into() };
+        *round.pooler() =
+            ObservedPooler { serves: true, versions: [version.to_owned()].into(), ..ObservedPooler::default() };
         round.next();
         let status = round.next();
         assert_eq!((status.condition("PoolerSecure").is_some(), value(&status, "Ready").0), (is_named, "True"));
