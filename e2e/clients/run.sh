@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# run.sh : connects real client libraries with a cluster, with what its connection Secret says: when it is new, with an odd password, and
-# after a failover. Call it by e2e/with/cluster.sh. The clients run on a node of the embedded Kubernetes, as a program of that network.
+# run.sh : connects real client libraries with a cluster, with what its connection Secret says: when it is new, with an odd password,
+# after a failover, and through the poolers. Call it by e2e/with/cluster.sh. The clients run on a node of the embedded Kubernetes, as a program of that network.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
@@ -53,6 +53,7 @@ all_ready() { [ "$(k get postgrescluster "$NAME" -o 'jsonpath={.status.readyInst
 answers() { on_node env PGCONNECT_TIMEOUT=3 psql -wXAtq -d "$(read_key "$1")" -c "select 1"; }
 is_ready() { k wait --for=condition=Ready --timeout=1s "postgrescluster/$NAME" && all_ready && answers uri && answers uri-ro; }
 has_password() { [ "$(read_key uri)" != "$1" ] && answers uri && answers uri-ro; }
+is_pooled() { [[ $(read_key host) == "$NAME-pooler."* && $(read_key host-ro) == "$NAME-pooler-ro."* ]] && is_ready; }
 has_moved() { [ "$(primary)" != "$1" ] && is_ready; }
 
 main() {
@@ -79,6 +80,16 @@ main() {
   k delete pod "$before"
   until_ok 300 "another primary than $before" has_moved "$before"
   try_all "After a failover from $before to $(primary)"
+
+  k patch postgrescluster "$NAME" --type=merge \
+    -p '{"spec":{"pooler":{},"replicaPooler":{"mode":"Transaction"},"roles":[{"name":"app","secret":{"via":"Pooler"}}]}}'
+  until_ok 300 "a Secret that leads to the poolers" is_pooled
+  try_all "Through the poolers"
+
+  before=$(read_key uri)
+  k patch secret "$NAME-app" --type=merge -p '{"stringData":{"password":"n@w/p#ss"}}'
+  until_ok 180 "the password in PostgreSQL" has_password "$before"
+  try_all "Through the poolers, with the password n@w/p#ss"
   [ "$FAILED" = 0 ] || die "not every client connects with what the Secret says"
 }
 

@@ -350,6 +350,25 @@ pub fn of_pod(namespace: &str, pod: &str) -> Result<Container> {
     all.pop().ok_or_else(|| format!("no container of {namespace}/{pod} runs on this machine").into())
 }
 
+/// A pod that runs no agent, for a [`crate::partition`]. Its processes are not listed.
+///
+/// # Errors
+/// It does not run on this machine.
+pub fn of_any_pod(namespace: &str, pod: &str, uid: &str) -> Result<Container> {
+    let pids = fs::read_dir("/proc")?.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
+    let found = pids.filter_map(look).find(|found| found.uid == uid);
+    let Found { pid, node, uid, cgroup, .. } = found.ok_or_else(|| format!("{namespace}/{pod} does not run here"))?;
+    Ok(Container {
+        pod: pod.into(),
+        uid,
+        namespace: namespace.into(),
+        node,
+        cgroup,
+        processes: Vec::new(),
+        sandbox: pid,
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,6 +18,7 @@ pub mod moving_in;
 pub mod namespace;
 pub mod nodes;
 pub mod operators;
+pub mod ordinary;
 pub mod overlap;
 pub mod partition;
 pub mod postgres;

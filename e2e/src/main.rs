@@ -6,7 +6,9 @@
 #![forbid(unsafe_code)]
 
 mod api_proxy;
+mod clients;
 mod consumer;
+mod habits;
 mod insert;
 mod lists;
 mod probe;
@@ -17,7 +19,7 @@ mod store_proxy;
 
 use std::{
     net::{IpAddr, SocketAddr},
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
@@ -37,6 +39,9 @@ use pgherd_e2e::{
 use session::Connector;
 use tokio::signal::unix::{SignalKind, signal};
 
+const CREDENTIALS: &str = "/etc/app";
+const CA: &str = "/etc/ca/ca.crt";
+
 #[derive(Parser)]
 struct Cli {
     #[command(subcommand)]
@@ -52,10 +57,10 @@ struct Target {
     #[arg(long)]
     address: Option<IpAddr>,
     /// Folder with `username`, `password` and `dbname`.
-    #[arg(long, default_value = "/etc/app")]
+    #[arg(long, default_value = CREDENTIALS)]
     credentials: PathBuf,
     /// The cluster's CA.
-    #[arg(long, default_value = "/etc/ca/ca.crt")]
+    #[arg(long, default_value = CA)]
     ca: PathBuf,
     /// A commit that takes longer is given up as unknown: the connection may be dead without a word.
     #[arg(long, default_value_t = 3)]
@@ -80,6 +85,12 @@ enum Command {
         /// Clients that append to lists besides, and one that reads.
         #[arg(long, default_value_t = 0)]
         appenders: u32,
+    },
+    /// Run ordinary clients, as a test asks over HTTP.
+    Clients {
+        /// The namespace of the Services that they connect to.
+        #[arg(long)]
+        namespace: String,
     },
     /// Ask one instance each 100 ms whether it takes writes.
     Probe {
@@ -122,6 +133,10 @@ async fn main() -> Result<()> {
     rustls::crypto::ring::default_provider().install_default().map_err(|_| "a TLS provider was already installed")?;
     match Cli::parse().command {
         Command::Writer { target, interval_ms, appenders } => write(&target, interval_ms, appenders).await,
+        Command::Clients { namespace } => {
+            let connector = Connector::new("", None, Path::new(CREDENTIALS), Path::new(CA), Duration::MAX)?;
+            serve(clients::build_routes(connector, namespace)).await
+        }
         Command::Probe { target, name } => probe::run(target.connector()?, name).await,
         Command::SlowProxy { listen, to, delay_ms } => {
             slow_proxy::run(listen, to, Duration::from_millis(delay_ms)).await
@@ -149,6 +164,11 @@ async fn write(target: &Target, interval_ms: u64, appenders: u32) -> Result<()> 
         .route("/reset-gap", post(async |State(writer): State<Arc<Writer>>| writer.reset_gap()))
         .route("/consume", post(async move |State(writer): State<Arc<Writer>>| consumer::start(writer, options)))
         .with_state(writer);
+    serve(routes).await
+}
+
+/// Serves until the pod ends.
+async fn serve(routes: Router) -> Result<()> {
     // The first address that works counts. That of IPv6 takes the connections of both families.
     let everywhere: [SocketAddr; 2] = ["[::]:8080".parse()?, "0.0.0.0:8080".parse()?];
     let listener = tokio::net::TcpListener::bind(&everywhere[..]).await?;

@@ -62,6 +62,19 @@ impl Connector {
         Ok(Self { config, tls: MakeRustlsConnect::new(tls), commit_timeout, refused_logins: Arc::default() })
     }
 
+    /// The same login with the settings of a libpq connection string, such as `keepalives_idle=5`, in place of the writer's timeouts.
+    pub(crate) fn with_settings(&self, settings: &str) -> Result<(Config, MakeRustlsConnect)> {
+        // tokio-postgres has another name for the first setting, and counts the second one in seconds instead of milliseconds.
+        let mut config: Config = settings.replace("keepalives_count", "keepalives_retries").parse()?;
+        if let Some(timeout) = config.get_tcp_user_timeout().copied() {
+            config.tcp_user_timeout(timeout / 1_000);
+        }
+        let own = &self.config;
+        config.user(own.get_user().ok_or("no user")?).dbname(own.get_dbname().ok_or("no database")?);
+        config.password(own.get_password().ok_or("no password")?).ssl_mode(own.get_ssl_mode());
+        Ok((config, self.tls.clone()))
+    }
+
     /// Connections to an instance that takes writes, or none.
     pub(crate) fn only_to_primary(mut self) -> Self {
         self.config.target_session_attrs(tokio_postgres::config::TargetSessionAttrs::ReadWrite);

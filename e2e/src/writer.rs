@@ -13,7 +13,7 @@ use crate::{
     wait::{Polled, until},
 };
 
-const MANIFEST: &str = include_str!("../demo/writer.yaml");
+pub(crate) const MANIFEST: &str = include_str!("../demo/writer.yaml");
 const HOST: &str = "CLUSTER-rw.NAMESPACE.svc";
 
 /// A running writer.
@@ -171,10 +171,21 @@ impl WriterPod {
     }
 
     async fn text(&self, method: &str, path: &str) -> Result<String> {
-        let uri = format!("/api/v1/namespaces/{}/pods/writer:8080/proxy/{path}", self.namespace);
-        let request = http::Request::builder().method(method).uri(uri).body(Vec::new())?;
-        Ok(self.client.request_text(request).await?)
+        call_pod(&self.client, &self.namespace, method, path, Vec::new()).await
     }
+}
+
+/// One request to the pod `writer`. `body` is JSON, or empty.
+pub(crate) async fn call_pod(
+    client: &Client,
+    namespace: &str,
+    method: &str,
+    path: &str,
+    body: Vec<u8>,
+) -> Result<String> {
+    let uri = format!("/api/v1/namespaces/{namespace}/pods/writer:8080/proxy/{path}");
+    let request = http::Request::builder().method(method).uri(uri).header("content-type", "application/json");
+    Ok(client.request_text(request.body(body)?).await?)
 }
 
 /// Removes the writer of a namespace, if there is one.

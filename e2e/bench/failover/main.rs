@@ -9,6 +9,7 @@ mod figures;
 mod migration;
 mod pgbench;
 mod planned_move;
+mod pooled_loss;
 mod psql;
 mod readers;
 mod reset;
@@ -99,6 +100,7 @@ async fn main() -> Result<()> {
     let parts = [
         (switchovers::LOADED, switchovers::measure_loaded(&client, cli.runs).boxed_local()),
         (switchovers::POOLED, switchovers::measure_pooled(&client, cli.runs).boxed_local()),
+        (pooled_loss::NAME, pooled_loss::measure(&client, cli.runs).boxed_local()),
         (switchovers::PAIR, switchovers::measure_pair(&client, cli.runs).boxed_local()),
         (readers::SMALL.0, readers::measure(&client, readers::SMALL).boxed_local()),
         (readers::LARGE.0, readers::measure(&client, readers::LARGE).boxed_local()),

@@ -16,7 +16,7 @@ use crate::pgbench::parse_rate;
 pub(crate) const NAME: &str = "reset";
 const NAMESPACE: &str = "bench-reset";
 const ROUNDS: usize = 3;
-const PGBENCH: &str = "pgbench -n -M prepared -c 8 -T 3";
+const PGBENCH: &str = "pgbench -n -M prepared -c 8 -T 6";
 /// Prints 0 if the pooler has reset the session of the first client.
 const PROBE: &str = "psql -Xqc 'SET statement_timeout = 77000' && psql -XAtc 'SHOW statement_timeout'";
 

@@ -5,6 +5,7 @@ mod create;
 mod failover_required;
 mod lost_commits;
 mod moving_in;
+mod pooled_clients;
 mod rollout;
 mod runaway;
 mod small_clusters;

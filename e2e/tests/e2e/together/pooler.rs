@@ -1,6 +1,8 @@
 //! PgBouncer between an application and the primary, with a certificate of the user's own on all servers.
 
 mod clients;
+mod secrets;
+mod settings;
 
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::Api;
@@ -33,6 +35,7 @@ async fn behind_the_pooler_a_planned_switchover_is_a_pause_and_no_error() -> Res
         let primary = cluster.primary().await?;
         let clients = clients::Clients { namespace, primary: &primary };
         clients.check_sessions().await?;
+        clients.check_names_and_plans().await?;
         clients.check_slow_reset_is_reported().await?;
         clients.check_cancels().await?;
 

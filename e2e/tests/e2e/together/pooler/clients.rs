@@ -10,7 +10,7 @@ use pgherd_e2e::{
 
 use crate::checks::claim;
 
-const POOLERS: &str = "--selector=app.kubernetes.io/name=pgbouncer";
+pub(super) const POOLERS: &str = "--selector=app.kubernetes.io/name=pgbouncer";
 
 /// They run in the primary's pod.
 pub(super) struct Clients<'a> {
@@ -31,6 +31,22 @@ impl Clients<'_> {
         // PgBouncer sends a notice to a client that has waited five seconds for a server.
         let answers: Vec<&str> = seen.lines().filter(|line| !line.ends_with("client being queued")).collect();
         claim(!answers.is_empty() && answers.into_iter().all(is_right), || format!("another schema: {seen}"))
+    }
+
+    /// The reset sets the usual `application_name`, which no other client may inherit. A migration must not break later clients.
+    pub(super) async fn check_names_and_plans(&self) -> Result<()> {
+        self.call("sql -c 'CREATE TABLE planned (one int)'; prepared 4").await?;
+        let reset = "SELECT count(*) > 0 FROM pg_stat_activity WHERE query LIKE '%SET application_name = ''pgbench''%' AND usename = 'app'";
+        let is_set = psql(self.namespace, self.primary, "app", reset).await?;
+        claim(is_set.trim() == "t", || "the reset does not set the usual name".to_owned())?;
+        let names = self.call("names").await?;
+        claim(names == "[]\n[own]\n", || format!("clients have the names {names}"))?;
+        self.call("sql -c 'ALTER TABLE planned ADD two int'").await?;
+        until("prepared statements to work again", TIMEOUT / 10, async || {
+            Ok(Polled::Done(self.call("prepared 1").await?))
+        })
+        .await
+        .map(drop)
     }
 
     /// PostgreSQL 18 has no slow case.
@@ -85,7 +101,7 @@ impl Clients<'_> {
         .await
     }
 
-    async fn wait_poolers(&self) -> Result<()> {
+    pub(super) async fn wait_poolers(&self) -> Result<()> {
         let format =
             "-o=jsonpath={range .items[*]}{.metadata.deletionTimestamp}{.status.containerStatuses[*].ready} {end}";
         until("two ready poolers that stay", TIMEOUT, async || {
@@ -96,7 +112,7 @@ impl Clients<'_> {
         .await
     }
 
-    async fn call(&self, call: &str) -> Result<String> {
+    pub(super) async fn call(&self, call: &str) -> Result<String> {
         let password =
             kubectl(self.namespace, &["get", "secret/c-app", "--template={{.data.password | base64decode}}"]).await?;
         let script = format!("{}\nexport PGPASSWORD='{password}'\n{call}\n", include_str!("clients.sh"));

@@ -21,6 +21,25 @@ schemas() {
   done
 }
 
+# prepared SECONDS: runs a prepared statement whose result changes with the table.
+prepared() {
+  pgbench -n -M prepared -c 8 -T "$1" -f <(echo 'SELECT * FROM planned, pg_sleep(0.01)') </dev/null
+}
+
+# The names that PostgreSQL sees of clients with a name and without one.
+names() {
+  for name in own '' own '' own ''; do
+    sql -d "application_name='$name' fallback_application_name=''" -c "SELECT '[' || current_setting('application_name') || ']'"
+  done | LC_ALL=C sort -u
+}
+
+# hold NAME COUNT: opens sessions that each run one statement and stay, also after this script has ended.
+hold() {
+  for _ in $(seq "$2"); do
+    PGAPPNAME=$1 setsid psql -Xqc 'SELECT pg_sleep(600)' </dev/null &>/dev/null &
+  done
+}
+
 # Changes the search_path in each of many transactions.
 change_paths() {
   for _ in {1..40}; do echo 'SET search_path = tenant;'; done | psql -Xq -v ON_ERROR_STOP=1
