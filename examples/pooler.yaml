@@ -1,4 +1,4 @@
-# PgBouncer in front of the primary, for many short connections. Applications connect to the Service `shop-pooler`.
+# PgBouncer in front of the primary, for many short connections. The Secret `shop-app` leads to its Service `shop-pooler`.
 # In mode Transaction, a switchover is only a pause for clients. Read what this mode can't do in docs/pooler.md, and the known problem of
 # the default image in SECURITY.md.
 apiVersion: pgherd.dev/v1alpha1
@@ -12,6 +12,12 @@ spec:
     mode: Required
   storage:
     size: 10Gi
+  roles:
+  - name: app
+    secret:
+      via: Pooler               # the key direct-uri still leads to the primary, for schema migrations
+      extraKeys:
+        DATABASE_URL: "{uri}&connect_timeout=5&keepalives_idle=5&keepalives_interval=2&keepalives_count=3"
   pooler:
     mode: Transaction
     resetAfterTransaction: true # false is faster, but a client then inherits the session of the client before it
