@@ -8,6 +8,7 @@
 //! | where does each kind of object lie, and who may delete it? | [`layout`] |
 //! | what is in the store? | [`catalog`]; the form of each object: [`format`](mod@format) |
 //! | how does WAL get there, and whose is it? | [`wal`] |
+//! | which numbers come from PostgreSQL's headers? | [`headers`] |
 //! | which tables were dropped, and where must a recovery stop to have them? | [`losses`] |
 //! | what do a source and its standbys tell each other? | [`notes`] |
 //! | which commits does the present history lack? | [`lost`] |
@@ -26,6 +27,7 @@ pub mod catalog;
 pub mod create;
 pub mod dumps;
 pub mod format;
+pub mod headers;
 pub mod judge;
 pub mod layout;
 pub mod local;

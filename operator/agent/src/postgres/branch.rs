@@ -2,7 +2,10 @@
 //! history? Switch points decide; because two promotions can share a number and a switch point, the bytes of the WAL are
 //! compared as well before anything is trusted.
 
-use pgherd_backup::wal::segment_name;
+use pgherd_backup::{
+    headers::record::RECORD_BYTES,
+    wal::{PAGE_BYTES, segment_name},
+};
 use pgherd_core::postgres::{
     lsn::Lsn,
     timeline::{Relation, TimelineHistory, TimelineId},
@@ -14,9 +17,9 @@ use crate::postgres::{
 };
 
 /// Bytes of a WAL page in every build that is packaged; with others nothing is proved, hence nothing trusted.
-const PAGE: u64 = 8_192;
+const PAGE: u64 = PAGE_BYTES as u64;
 /// Bytes of a record's header; its CRC covers the whole record.
-const RECORD_HEADER: u64 = 24;
+const RECORD_HEADER: u64 = RECORD_BYTES as u64;
 
 /// The end of a data directory's WAL.
 #[derive(Clone, Debug, PartialEq, Eq)]

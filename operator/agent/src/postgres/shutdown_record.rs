@@ -3,15 +3,18 @@
 
 use std::{fs::File, io, os::unix::fs::FileExt, path::Path};
 
-use pgherd_backup::wal::{WalEnd, segment_name};
+use pgherd_backup::{
+    headers::{record, wal_page},
+    wal::{WalEnd, segment_name},
+};
 use pgherd_core::postgres::{content::PAGE_BYTES, lsn::Lsn, shutdown::Shutdown};
 
 use super::lockout::wal::read_on;
 
 /// The offset of `xl_info` and `xl_rmid` in a record. Both are zero in a shutdown checkpoint.
-const KIND_OFFSET: u64 = 16;
-const PAGE_HEADER_BYTES: u64 = 24;
-const SEGMENT_HEADER_BYTES: u64 = 40;
+const KIND_OFFSET: u64 = record::INFO_AT as u64;
+const PAGE_HEADER_BYTES: u64 = wal_page::SHORT_HEADER_BYTES as u64;
+const SEGMENT_HEADER_BYTES: u64 = wal_page::LONG_HEADER_BYTES as u64;
 
 /// The end of that record, if it is a shutdown checkpoint and no valid record follows it.
 pub(crate) fn observe_shutdown_end(pgdata: &Path, stop: &Shutdown, segment_bytes: u64) -> io::Result<Option<Lsn>> {

@@ -2,6 +2,10 @@
 
 use std::{fs, os::unix::fs::FileExt, path::Path};
 
+use pgherd_backup::{
+    headers::wal_page::{ADDRESS_AT, SYSTEM_ID_AT},
+    wal::PAGE_BYTES,
+};
 use pgherd_core::postgres::{lsn::Lsn, segment::Segment, timeline::TimelineId};
 
 use super::{
@@ -10,12 +14,7 @@ use super::{
     wal_dir::{is_segment_name, observe_segment_bytes_in, parse_segment_name},
 };
 
-const PAGE_BYTES: usize = 8_192;
 const SMALLEST_SEGMENT_BYTES: u64 = 1 << 20;
-/// Where the header of each page has the page's own position (`xlp_pageaddr`).
-const ADDRESS_OFFSET: usize = 8;
-/// Where the header of a segment's first page has the system identifier (`xlp_sysid`).
-const SYSTEM_ID_OFFSET: usize = 24;
 
 /// The newest WAL of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +45,7 @@ pub fn observe_newest_of_size(folder: &Path, segment_bytes: u64) -> Option<Newes
         let Some((timeline, number)) = parse_segment_name(name, segment_bytes) else { continue };
         let (bytes, start) = (fs::read(folder.join(name)).ok()?, number.checked_mul(segment_bytes)?);
         if let Some(end) = find_end(&bytes, start) {
-            let system_id = read_number(&bytes, SYSTEM_ID_OFFSET)?.to_string();
+            let system_id = read_number(&bytes, SYSTEM_ID_AT)?.to_string();
             return Some(NewestWal { system_id, timeline, end, segment_bytes });
         }
     }
@@ -64,7 +63,7 @@ pub fn has_truncated_segment(folder: &Path) -> Result<bool, VolumeError> {
 #[must_use]
 pub fn is_recycled(path: &Path, segment: Segment) -> bool {
     let mut address = [0; 8];
-    let is_read = fs::File::open(path).and_then(|file| file.read_exact_at(&mut address, ADDRESS_OFFSET as u64)).is_ok();
+    let is_read = fs::File::open(path).and_then(|file| file.read_exact_at(&mut address, ADDRESS_AT as u64)).is_ok();
     let address = u64::from_ne_bytes(address);
     is_read && address.is_multiple_of(segment.bytes) && (1..segment.begin().0).contains(&address)
 }
@@ -72,8 +71,7 @@ pub fn is_recycled(path: &Path, segment: Segment) -> bool {
 /// A page that names another position than its own is left over from the segment's earlier use.
 fn find_end(segment: &[u8], start: u64) -> Option<Lsn> {
     let pages = segment.chunks(PAGE_BYTES).zip((start..).step_by(PAGE_BYTES));
-    let (page, address) =
-        pages.take_while(|(page, address)| read_number(page, ADDRESS_OFFSET) == Some(*address)).last()?;
+    let (page, address) = pages.take_while(|(page, address)| read_number(page, ADDRESS_AT) == Some(*address)).last()?;
     Some(Lsn(address + page.iter().rposition(|byte| *byte != 0)? as u64 + 1))
 }
 

@@ -20,6 +20,7 @@ use crate::{
         names::render_data_path,
         tar::{END_MARK, HeaderFields, HeaderKind, TAR_BLOCK, padding, render_header},
     },
+    headers::control,
     os,
 };
 
@@ -187,7 +188,7 @@ impl Sources {
 
 const CONTROL_READS: usize = 10_000;
 /// `crc`, the last field of `ControlFileData`, begins before this in every version; a sector holds the whole struct.
-const CONTROL_STRUCT: usize = 512;
+const CONTROL_STRUCT: usize = control::SAFE_BYTES;
 /// Neither does it begin sooner: the struct begins with identifiers, positions and a checkpoint.
 const CONTROL_LEAST: usize = 128;
 

@@ -13,18 +13,15 @@ use super::{
     },
     search::RowOperation,
 };
-use crate::wal::{Block, Cursor, RelationFile, WholeRecord};
-
-/// The OID of the schema `public` in a new database.
-const PUBLIC_SCHEMA: u32 = 2200;
-
-// The files that `initdb` gives to `pg_depend` and to `pg_attribute`.
-const FIRST_DEPENDENCY_FILE: u32 = 2608;
-const FIRST_COLUMN_FILE: u32 = 1249;
-
-// The flags of an update whose record leaves out the bytes that the new row shares with the old one.
-const PREFIX_FROM_OLD: u8 = 0x20;
-const SUFFIX_FROM_OLD: u8 = 0x40;
+use crate::{
+    headers::{
+        catalog::{
+            COLUMNS, DATABASES, DEPENDENCIES, LOCALE_PROVIDER_AT, PUBLIC_SCHEMA, RELATIONS, SCHEMA_COLUMNS, SCHEMAS,
+        },
+        heap::{DELETED_ITEM_AT, NEW_ITEM_AT, OLD_ITEM_AT, PREFIX_FROM_OLD, SUFFIX_FROM_OLD, UPDATE_FLAGS_AT},
+    },
+    wal::{Block, Cursor, RelationFile, WholeRecord},
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Catalog {
@@ -37,9 +34,9 @@ impl Catalog {
     /// The catalog that `initdb` gave this file.
     fn of_first_file(file: RelationFile) -> Option<Self> {
         match file.number {
-            1259 => Some(Self::Relations),
-            1262 => Some(Self::Databases),
-            2615 => Some(Self::Schemas),
+            RELATIONS => Some(Self::Relations),
+            DATABASES => Some(Self::Databases),
+            SCHEMAS => Some(Self::Schemas),
             _ => None,
         }
     }
@@ -47,10 +44,10 @@ impl Catalog {
     /// `VACUUM FULL` moves a catalog to a file with any number, perhaps long before the WAL that is read. Its rows give it away.
     fn recognize(file: RelationFile, row: &StoredRow<'_>, layout: &VersionLayout) -> Option<Self> {
         read_name(row.columns)?;
-        let has_locale_provider = row.columns.get(76).is_some_and(|provider| b"bci".contains(provider));
+        let has_locale_provider = row.columns.get(LOCALE_PROVIDER_AT).is_some_and(|provider| b"bci".contains(provider));
         match (file.database, row.column_count) {
             (0, 15..) if has_locale_provider => Some(Self::Databases),
-            (1.., 4) => Some(Self::Schemas),
+            (1.., SCHEMA_COLUMNS) => Some(Self::Schemas),
             (1.., 33..) => Relation::parse(row.columns, layout).map(|_| Self::Relations),
             _ => None,
         }
@@ -173,18 +170,18 @@ impl Catalogs {
 
     /// Whether the file is that of `pg_depend`.
     pub(super) fn has_dependencies(&self, file: RelationFile) -> bool {
-        file.number == FIRST_DEPENDENCY_FILE || self.moved_dependencies.contains(&file)
+        file.number == DEPENDENCIES || self.moved_dependencies.contains(&file)
     }
 
     /// Whether this record of an update marks a column as dropped. A record with an image has the new row only there.
     pub(super) fn is_column_drop(&self, record: &WholeRecord<'_>) -> bool {
-        let is_of_columns =
-            |block: &&Block| block.file.number == FIRST_COLUMN_FILE || self.moved_columns.contains(&block.file);
+        let is_of_columns = |block: &&Block| block.file.number == COLUMNS || self.moved_columns.contains(&block.file);
         let Some(block) = record.block(0).filter(is_of_columns) else { return false };
         if !block.has_image() {
             return has_dropped_name(record.data(block));
         }
-        let (page, item) = (record.unpack_page(block).unwrap_or_default(), Cursor::at(record.main_data, 12).u16());
+        let (page, item) =
+            (record.unpack_page(block).unwrap_or_default(), Cursor::at(record.main_data, NEW_ITEM_AT).u16());
         list_rows(&page).unwrap_or_default().iter().any(|row| Some(row.item) == item && has_dropped_name(row.columns))
     }
 
@@ -218,15 +215,17 @@ impl Catalogs {
     fn apply(&mut self, record: &WholeRecord<'_>, block: &Block, operation: RowOperation) -> Option<Versions> {
         let item_at = |offset| Cursor::at(record.main_data, offset).u16();
         let (before, item) = match operation {
-            RowOperation::Delete => return Some((Some(self.find_row(block, item_at(4)?)?), None)),
+            RowOperation::Delete => return Some((Some(self.find_row(block, item_at(DELETED_ITEM_AT)?)?), None)),
             RowOperation::Insert | RowOperation::UpdateInPlace => (None, item_at(0)?),
             // Block 1 is the page of the old row, if that is another page.
-            RowOperation::Update => (Some(self.find_row(record.block(1).unwrap_or(block), item_at(4)?)?), item_at(12)?),
+            RowOperation::Update => {
+                (Some(self.find_row(record.block(1).unwrap_or(block), item_at(OLD_ITEM_AT)?)?), item_at(NEW_ITEM_AT)?)
+            }
         };
         let logged = record.data(block);
         let after = match &before {
             _ if block.has_image() => self.find_row(block, item)?,
-            Some(old) => rebuild_updated(old, logged, *record.main_data.get(7)?)?,
+            Some(old) => rebuild_updated(old, logged, *record.main_data.get(UPDATE_FLAGS_AT)?)?,
             None if operation == RowOperation::Insert => read_logged_columns(Cursor(logged))?.to_vec(),
             None => logged.to_vec(),
         };

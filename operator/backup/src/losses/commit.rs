@@ -4,22 +4,13 @@ use std::{collections::BTreeSet, slice::ChunksExact};
 
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 
-use crate::wal::{Cursor, RelationFile, WholeRecord};
-
-/// In the record's `info`: flags follow the time.
-const HAS_FLAGS: u8 = 0x80;
-
-// These flags announce the further parts, which follow in this order.
-const DATABASE: u32 = 1 << 0;
-const SUBTRANSACTIONS: u32 = 1 << 1;
-const FILES: u32 = 1 << 2;
-const DROPPED_STATISTICS: u32 = 1 << 8;
-const INVALIDATIONS: u32 = 1 << 3;
-const PREPARED: u32 = 1 << 4;
-
-// What dropped statistics belonged to (`PgStat_Kind`).
-const OF_DATABASE: u32 = 1;
-const OF_RELATION: u32 = 2;
+use crate::{
+    headers::transaction::{
+        DATABASE, DATABASE_BYTES, DROPPED_STATISTICS, FILE_BYTES, FILES, HAS_FLAGS, INVALIDATION_BYTES, INVALIDATIONS,
+        OF_DATABASE, OF_RELATION, PREPARED, SUBTRANSACTIONS,
+    },
+    wal::{Cursor, RelationFile, WholeRecord},
+};
 
 /// A commit or a rollback.
 #[derive(Debug, Default)]
@@ -43,14 +34,14 @@ impl Ending {
         let _time = cursor.u64()?;
         let flags = if record.header.info & HAS_FLAGS == 0 { 0 } else { cursor.u32()? };
         if flags & DATABASE != 0 {
-            cursor.take(8)?;
+            cursor.take(DATABASE_BYTES)?;
         }
         let (begin, previous) = (record.begin, record.header.previous);
         let mut ending = Self { begin, previous, transaction: record.header.transaction, ..Self::default() };
         for item in read_list(&mut cursor, flags & SUBTRANSACTIONS, 4)? {
             ending.subtransactions.push(Cursor(item).u32()?);
         }
-        for item in read_list(&mut cursor, flags & FILES, 12)? {
+        for item in read_list(&mut cursor, flags & FILES, FILE_BYTES)? {
             ending.deleted_files.insert(RelationFile::read(&mut Cursor(item))?);
         }
         // PostgreSQL drops the statistics of everything that is dropped, whether or not it has collected any.
@@ -62,7 +53,7 @@ impl Ending {
                 _ => {}
             }
         }
-        let _invalidations = read_list(&mut cursor, flags & INVALIDATIONS, 16)?;
+        let _invalidations = read_list(&mut cursor, flags & INVALIDATIONS, INVALIDATION_BYTES)?;
         if flags & PREPARED != 0 {
             ending.transaction = cursor.u32()?;
         }

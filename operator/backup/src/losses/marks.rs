@@ -2,7 +2,7 @@
 
 use pgherd_core::postgres::lsn::Lsn;
 
-use crate::wal::Cursor;
+use crate::{headers::xlog::MESSAGE_AT, wal::Cursor};
 
 /// The prefix of the logical message with which the plugin marks the transaction of an undo. The message is the undone position.
 const UNDO_PREFIX: &[u8] = b"pgherd.undo\0";
@@ -30,7 +30,7 @@ pub(super) enum Extent {
 
 /// Reads an `xl_logical_message`, if an undo has written it.
 pub(super) fn read_undo_mark(message: &[u8]) -> Option<UndoMark> {
-    let text = str::from_utf8(message.get(24..)?.strip_prefix(UNDO_PREFIX)?).ok()?;
+    let text = str::from_utf8(message.get(MESSAGE_AT..)?.strip_prefix(UNDO_PREFIX)?).ok()?;
     let (position, extent) = match (text.strip_suffix(PARTLY), text.strip_suffix(TAKEN_BACK)) {
         (Some(position), _) => (position, Extent::Partly),
         (_, Some(position)) => (position, Extent::TakenBack),

@@ -30,9 +30,7 @@ pub use self::{
     search::{Findings, Flaw, LossSearch, Wanted},
     surroundings::Surroundings,
 };
-
-/// `FirstNormalObjectId`. Objects and files with a lower number are PostgreSQL's own.
-const FIRST_USER_OID: u32 = 16_384;
+use crate::headers::catalog::FIRST_USER_OID;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum LossKind {

@@ -3,12 +3,12 @@
 use serde::Serialize;
 
 use super::search::RowOperation;
-use crate::wal::{Cursor, WholeRecord};
-
-/// In the record's `info`: the page is new, so its rows have the first places.
-const INIT_PAGE: u8 = 0x80;
-/// In the `old_infobits_set` of an update: it has changed a column of a unique index.
-const KEYS_UPDATED: u8 = 0x10;
+use crate::{
+    headers::heap::{
+        DELETED_ITEM_AT, INIT_PAGE, INSERTED_COUNT_AT, KEYS_UPDATED, NEW_ITEM_AT, OLD_BITS_AT, OLD_ITEM_AT,
+    },
+    wal::{Cursor, WholeRecord},
+};
 
 /// The `ctid` of a version of a row: its page, and its item on that page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -27,12 +27,12 @@ impl RowChange {
         let (page, item_at) = (record.block(0)?.number, |offset| Cursor::at(record.main_data, offset).u16());
         match operation {
             RowOperation::Insert => Some(Self::Insert(vec![Place(page, item_at(0)?)])),
-            RowOperation::Delete => Some(Self::Delete(Place(page, item_at(4)?))),
+            RowOperation::Delete => Some(Self::Delete(Place(page, item_at(DELETED_ITEM_AT)?))),
             RowOperation::Update => Some(Self::Update {
                 // Block 1 is the page of the old row, if that is another page.
-                old: Place(record.block(1).map_or(page, |block| block.number), item_at(4)?),
-                new: Place(page, item_at(12)?),
-                changes_key: record.main_data.get(6)? & KEYS_UPDATED != 0,
+                old: Place(record.block(1).map_or(page, |block| block.number), item_at(OLD_ITEM_AT)?),
+                new: Place(page, item_at(NEW_ITEM_AT)?),
+                changes_key: record.main_data.get(OLD_BITS_AT)? & KEYS_UPDATED != 0,
             }),
             RowOperation::UpdateInPlace => None,
         }
@@ -40,7 +40,7 @@ impl RowChange {
 
     /// Reads an `xl_heap_multi_insert`.
     pub(super) fn read_inserts(record: &WholeRecord<'_>) -> Option<Self> {
-        let (page, mut cursor) = (record.block(0)?.number, Cursor::at(record.main_data, 2));
+        let (page, mut cursor) = (record.block(0)?.number, Cursor::at(record.main_data, INSERTED_COUNT_AT));
         let (rows, is_new_page) = (cursor.u16()?, record.header.info & INIT_PAGE != 0);
         let places = (1..=rows).map(|number| Some(Place(page, if is_new_page { number } else { cursor.u16()? })));
         places.collect::<Option<_>>().map(Self::Insert)

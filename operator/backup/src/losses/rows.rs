@@ -4,21 +4,21 @@
 use pgherd_core::postgres::version::VersionLayout;
 
 use super::FIRST_USER_OID;
-use crate::wal::{Cursor, PAGE_BYTES};
-
-const PAGE_HEADER_BYTES: usize = 24;
-/// `LP_NORMAL`: the item of a page points to a row.
-const IN_USE: u32 = 1;
-/// `SizeofHeapTupleHeader`.
-const ROW_HEADER_BYTES: usize = 23;
-/// In `t_infomask`: the transaction that deleted or replaced the row was rolled back.
-const END_IS_INVALID: u16 = 0x0800;
-/// The lowest OID of a catalog, which is that of `pg_default_acl`.
-const FIRST_CATALOG_OID: u32 = 826;
-/// `NAMEDATALEN`.
-const NAME_BYTES: usize = 64;
-/// The `datconnlimit` with which `DROP DATABASE` marks a database.
-const INVALID_DATABASE: i32 = -2;
+use crate::{
+    headers::{
+        catalog::{
+            BEFORE_IDENTITY_BYTES, CONNECTION_LIMIT_AT, DEPENDENCY_COLUMNS, DEPENDENCY_KIND_AT, FILE_AT,
+            FIRST_CATALOG_OID, INVALID_DATABASE, NAME_BYTES, REFERENCED_CATALOG_AT, ROW_ESTIMATE_AT, SCHEMA_AT,
+            TABLESPACE_AT,
+        },
+        heap::LOGGED_OFFSET_AT,
+        page::{
+            COLUMN_COUNT, COLUMN_COUNT_AT, END_IS_INVALID, ENDED_BY_AT, IN_USE, ITEMS_END_AT, PAGE_HEADER_BYTES,
+            ROW_HEADER_BYTES,
+        },
+    },
+    wal::{Cursor, PAGE_BYTES},
+};
 
 /// A version of a row in the image of a page.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +33,7 @@ pub(super) struct StoredRow<'a> {
 
 /// The rows of a table's page. None for a page of an index, which keeps data of its own at its end.
 pub(super) fn list_rows(page: &[u8]) -> Option<Vec<StoredRow<'_>>> {
-    let mut header = Cursor::at(page, 12);
+    let mut header = Cursor::at(page, ITEMS_END_AT);
     let (items_end, _, special_at) = (header.u16()?, header.u16()?, header.u16()?);
     if usize::from(special_at) != PAGE_BYTES {
         return None;
@@ -49,15 +49,15 @@ fn read_row(page: &[u8], item: u16, pointer: u32) -> Option<StoredRow<'_>> {
         return None;
     }
     let row = Cursor::at(page, usize::try_from(at).ok()?).take(usize::try_from(bytes).ok()?)?;
-    let (ended_by, mut header) = (Cursor::at(row, 4).u32()?, Cursor::at(row, 18));
-    let (column_count, flags, columns_at) = (header.u16()? & 0x07FF, header.u16()?, header.u8()?);
+    let (ended_by, mut header) = (Cursor::at(row, ENDED_BY_AT).u32()?, Cursor::at(row, COLUMN_COUNT_AT));
+    let (column_count, flags, columns_at) = (header.u16()? & COLUMN_COUNT, header.u16()?, header.u8()?);
     let is_current = ended_by == 0 || flags & END_IS_INVALID != 0;
     Some(StoredRow { item, column_count, is_current, columns: row.get(columns_at.into()..)? })
 }
 
 /// The columns of a row as the record of an insert or an update has it: behind an `xl_heap_header` and the bitmap of nulls.
 pub(super) fn read_logged_columns(mut logged: Cursor<'_>) -> Option<&[u8]> {
-    logged.take(4)?;
+    logged.take(LOGGED_OFFSET_AT)?;
     let columns_at = usize::from(logged.u8()?);
     logged.take(columns_at.checked_sub(ROW_HEADER_BYTES)?)?;
     Some(logged.0)
@@ -76,8 +76,9 @@ pub(super) fn read_name(columns: &[u8]) -> Option<(u32, String)> {
 pub(super) fn is_dependency(row: &StoredRow<'_>) -> bool {
     let is_catalog =
         |at| Cursor::at(row.columns, at).u32().is_some_and(|oid| (FIRST_CATALOG_OID..FIRST_USER_OID).contains(&oid));
-    let ends_with_letter = matches!(row.columns.get(24..), Some([letter]) if b"naiePSx".contains(letter));
-    row.column_count == 7 && ends_with_letter && is_catalog(0) && is_catalog(12)
+    let ends_with_letter =
+        matches!(row.columns.get(DEPENDENCY_KIND_AT..), Some([letter]) if b"naiePSx".contains(letter));
+    row.column_count == DEPENDENCY_COLUMNS && ends_with_letter && is_catalog(0) && is_catalog(REFERENCED_CATALOG_AT)
 }
 
 /// Whether this may be a row of `pg_attribute`, which begins with the OID of its table and its own name.
@@ -93,7 +94,7 @@ pub(super) fn has_dropped_name(bytes: &[u8]) -> bool {
 
 /// Whether `DROP DATABASE` has marked this row of `pg_database`.
 pub(super) fn is_invalid_database(columns: &[u8]) -> bool {
-    Cursor::at(columns, 80).u32().map(u32::cast_signed) == Some(INVALID_DATABASE)
+    Cursor::at(columns, CONNECTION_LIMIT_AT).u32().map(u32::cast_signed) == Some(INVALID_DATABASE)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,7 +133,7 @@ impl Relation {
         let number = |at| Cursor::at(columns, at).u32();
         let mut later = Cursor::at(columns, layout.relation_persistence_at);
         let (persistence, kind) = (later.u8()?, later.u8()?);
-        later.take(10)?;
+        later.take(BEFORE_IDENTITY_BYTES)?;
         let (replica_identity, is_partition, rewritten_table) = (later.u8()?, later.u8()? != 0, later.u32()?);
         if !b"put".contains(&persistence) || !kind.is_ascii_alphabetic() || !b"dnfi".contains(&replica_identity) {
             return None;
@@ -145,14 +146,14 @@ impl Relation {
             (b't', _) => RelationKind::Temporary,
             _ => RelationKind::Other,
         };
-        let estimate = f32::from_bits(number(100)?);
+        let estimate = f32::from_bits(number(ROW_ESTIMATE_AT)?);
         let rows = (estimate >= 1.0).then_some(estimate as u64);
         Some(Self {
             oid,
             name,
-            schema: number(68)?,
-            file: number(88)?,
-            tablespace: number(92)?,
+            schema: number(SCHEMA_AT)?,
+            file: number(FILE_AT)?,
+            tablespace: number(TABLESPACE_AT)?,
             rows,
             kind,
             is_partition,

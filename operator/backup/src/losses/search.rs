@@ -11,14 +11,18 @@ use super::{
     FIRST_USER_OID, Loss, Surroundings, catalog::Catalogs, commit::Ending, ledger::Ledger, marks::read_undo_mark,
     places::RowChange, transactions::OpenTransactions, work::Action,
 };
-use crate::wal::{Cursor, Event, Record, RecordHeader, RecordReader, RelationFile, WholeRecord};
+use crate::{
+    headers::{
+        heap::{self, IS_PARTITION_MOVE, IS_TAKEN_BACK},
+        manager::{HEAP, HEAP2, MESSAGE, STORAGE, TRANSACTION, XLOG},
+        record::OPERATION,
+        transaction, xlog,
+    },
+    wal::{Cursor, Event, Record, RecordHeader, RecordReader, RelationFile, WholeRecord},
+};
 
 /// Only the beginning of a larger record is read.
 const RECORD_LIMIT_BYTES: usize = 16 << 20;
-
-// The flags of a delete that loses no row: `ON CONFLICT` takes back its own insert, or an update moves the row to another partition.
-const IS_TAKEN_BACK: u8 = 0x08;
-const IS_PARTITION_MOVE: u8 = 0x10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RowOperation {
@@ -44,21 +48,25 @@ enum Operation {
 }
 
 impl Operation {
-    /// The numbers are those of `rmgrlist.h`, and of `pg_control.h`, `xact.h`, `storage_xlog.h`, `heapam_xlog.h` and `message.h`.
     fn of(header: &RecordHeader) -> Self {
-        match (header.manager, header.info & 0xF0, header.info & 0x70) {
-            (0, 0x00 | 0x10, _) => Self::Checkpoint,
-            (0, 0x40, _) => Self::SwitchSegment,
-            (1, _, 0x00 | 0x30) => Self::Commit,
-            (1, _, 0x10) => Self::Prepare,
-            (1, _, 0x20 | 0x40) => Self::Rollback,
-            (2, 0x20, _) => Self::TruncateFile,
-            (9, _, 0x50) => Self::InsertRows,
-            (10, _, 0x00) => Self::Row(RowOperation::Insert),
-            (10, _, 0x10) => Self::Row(RowOperation::Delete),
-            (10, _, 0x20 | 0x40) => Self::Row(RowOperation::Update),
-            (10, _, 0x70) => Self::Row(RowOperation::UpdateInPlace),
-            (21, 0x00, _) => Self::Message,
+        let mask = match header.manager {
+            TRANSACTION => transaction::OPERATION,
+            HEAP | HEAP2 => heap::OPERATION,
+            _ => OPERATION,
+        };
+        match (header.manager, header.info & mask) {
+            (XLOG, xlog::SHUTDOWN_CHECKPOINT | xlog::ONLINE_CHECKPOINT) => Self::Checkpoint,
+            (XLOG, xlog::SWITCH) => Self::SwitchSegment,
+            (TRANSACTION, transaction::COMMIT | transaction::COMMIT_PREPARED) => Self::Commit,
+            (TRANSACTION, transaction::PREPARE) => Self::Prepare,
+            (TRANSACTION, transaction::ABORT | transaction::ABORT_PREPARED) => Self::Rollback,
+            (STORAGE, xlog::TRUNCATE_FILE) => Self::TruncateFile,
+            (HEAP2, heap::INSERT_ROWS) => Self::InsertRows,
+            (HEAP, heap::INSERT) => Self::Row(RowOperation::Insert),
+            (HEAP, heap::DELETE) => Self::Row(RowOperation::Delete),
+            (HEAP, heap::UPDATE | heap::HOT_UPDATE) => Self::Row(RowOperation::Update),
+            (HEAP, heap::IN_PLACE) => Self::Row(RowOperation::UpdateInPlace),
+            (MESSAGE, xlog::LOGICAL_MESSAGE) => Self::Message,
             _ => Self::Other,
         }
     }
@@ -198,9 +206,12 @@ impl LossSearch {
         }
         match operation {
             Operation::Row(operation) => self.note_row(record, operation),
-            // An `xl_heap_multi_insert` has the number of its rows behind its flags.
             Operation::InsertRows => {
-                self.count_rows(record, RowOperation::Insert, Cursor::at(record.main_data, 2).u16()?);
+                self.count_rows(
+                    record,
+                    RowOperation::Insert,
+                    Cursor::at(record.main_data, heap::INSERTED_COUNT_AT).u16()?,
+                );
                 self.follow_places(record, || RowChange::read_inserts(record));
             }
             Operation::TruncateFile => {
@@ -272,6 +283,7 @@ impl LossSearch {
             let counts = self.transactions.find_counts(record.header.transaction, file);
             match operation {
                 RowOperation::Insert => counts.inserted += u64::from(inserted),
+                // These lose no row: an update moves it to another partition, or `ON CONFLICT` takes back its own insert.
                 RowOperation::Delete if has_flag(record, IS_PARTITION_MOVE) => counts.moved += 1,
                 RowOperation::Delete if has_flag(record, IS_TAKEN_BACK) => {
                     counts.inserted = counts.inserted.saturating_sub(1)
@@ -286,7 +298,7 @@ impl LossSearch {
 
 /// Whether the `xl_heap_delete` of the record has this flag.
 fn has_flag(record: &WholeRecord<'_>, flag: u8) -> bool {
-    record.main_data.get(7).is_some_and(|flags| flags & flag != 0)
+    record.main_data.get(heap::DELETE_FLAGS_AT).is_some_and(|flags| flags & flag != 0)
 }
 
 #[cfg(test)]

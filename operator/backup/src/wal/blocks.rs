@@ -5,26 +5,11 @@ use std::ops::Range;
 
 use pgherd_core::postgres::lsn::Lsn;
 
-use super::{
-    Cursor,
-    image::ImageHeader,
-    records::{RECORD_BYTES, Record},
+use super::{Cursor, image::ImageHeader, records::Record};
+use crate::headers::record::{
+    CHECKSUM_AT, FORK, HAS_IMAGE, LAST_BLOCK_ID, LONG_DATA, ORIGIN, RECORD_BYTES, SAME_FILE, SHORT_DATA,
+    TOP_TRANSACTION,
 };
-
-/// The checksum is the last field of the header.
-const CHECKSUM_AT: usize = 20;
-
-// The first byte of each part of the headers.
-const LAST_BLOCK_ID: u8 = 32;
-const TOP_TRANSACTION: u8 = 252;
-const ORIGIN: u8 = 253;
-const LONG_DATA: u8 = 254;
-const SHORT_DATA: u8 = 255;
-
-// The flags of a block.
-const FORK: u8 = 0x0F;
-const HAS_IMAGE: u8 = 0x10;
-const SAME_FILE: u8 = 0x80;
 
 /// The file of a table or an index. The database is 0 for the catalogs that all databases share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

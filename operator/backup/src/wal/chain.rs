@@ -7,14 +7,14 @@ use pgherd_core::postgres::lsn::Lsn;
 
 use super::{
     Cursor, PAGE_BYTES, WalEnd,
-    end::{Flaw, Halt, LINK_AT, OpenRecord},
-    records::{ALIGNMENT, parse_page_header, u32_at},
+    end::{Flaw, Halt, OpenRecord},
+    records::{parse_page_header, u32_at},
 };
-
-/// The flags that `xlp_info` can have.
-const ALL_FLAGS: u16 = 0x000F;
-/// Where the first page of a segment has the size of a page.
-const PAGE_SIZE_AT: usize = 36;
+use crate::headers::{
+    PageFlags,
+    record::{ALIGNMENT, LINK_AT},
+    wal_page::{FLAGS_AT, PAGE_SIZE_AT, TIMELINE_AT},
+};
 
 #[derive(Debug)]
 pub(crate) struct WalChain {
@@ -27,6 +27,10 @@ pub(crate) struct WalChain {
     limit: Lsn,
     /// The timeline in the last page's header. It never goes back.
     timeline: u32,
+    /// No flaw counts before this position.
+    trusted: Lsn,
+    /// The last valid record before a flaw that did not count.
+    before_skip: Option<u64>,
 }
 
 impl WalChain {
@@ -39,12 +43,19 @@ impl WalChain {
             is_before_first_record: span.start.0.is_multiple_of(segment_bytes),
             limit: span.end,
             timeline: 0,
+            trusted: Lsn::ZERO,
+            before_skip: None,
         }
+    }
+
+    /// Makes the chain pass the flaws before `trusted`, which lies between two records or begins a segment.
+    pub(crate) fn trusting(self, trusted: Lsn) -> Self {
+        Self { trusted, ..self }
     }
 
     /// Where the last valid record begins.
     pub(crate) fn last_record(&self) -> Option<Lsn> {
-        self.end.last_record.map(Lsn)
+        self.end.last_record.or(self.before_skip).map(Lsn)
     }
 
     /// Reads the next segment, which begins at `begin`. Its last record may go on in the segment after it.
@@ -57,18 +68,34 @@ impl WalChain {
             return Err(Halt::Invalid(Flaw::Reset));
         }
         while let Some(page) = find_page(segment, begin, self.position) {
-            let (mut header, before) = (Cursor::at(page, 2), self.timeline);
-            let flags = header.u16().unwrap_or_default();
-            self.timeline = header.u32().unwrap_or_default();
-            if page[..2] != segment[..2] || flags > ALL_FLAGS || self.timeline < before {
-                return Err(Halt::Invalid(Flaw::Page));
-            }
-            self.position = match self.is_before_first_record {
-                true => self.skip_continued(page)?,
-                false => self.end.read_records(page, self.position, &mut self.open, self.limit)?,
+            self.position = match self.read_page(page, segment) {
+                Err(Halt::Invalid(_)) if self.position.max(self.end.lsn.0) < self.trusted.0 => self.skip_flaw(),
+                next => next?,
             };
         }
         Ok(())
+    }
+
+    fn read_page(&mut self, page: &[u8; PAGE_BYTES], segment: &[u8]) -> Result<u64, Halt> {
+        let (magic, before) = (Cursor(page).u16(), self.timeline);
+        let flags = Cursor::at(page, FLAGS_AT).u16().unwrap_or_default();
+        self.timeline = Cursor::at(page, TIMELINE_AT).u32().unwrap_or_default();
+        if magic != Cursor(segment).u16() || flags & !PageFlags::of_page(page).all != 0 || self.timeline < before {
+            return Err(Halt::Invalid(Flaw::Page));
+        }
+        match self.is_before_first_record {
+            true => self.skip_continued(page),
+            false => self.end.read_records(page, self.position, &mut self.open, self.limit),
+        }
+    }
+
+    /// Gives up the rest of the page, and returns where the chain begins anew.
+    fn skip_flaw(&mut self) -> u64 {
+        let next = (self.position + 1).next_multiple_of(PAGE_BYTES as u64).min(self.trusted.0);
+        self.before_skip = self.end.last_record.take().or(self.before_skip);
+        (self.open, self.end.lsn) = (None, Lsn(next));
+        self.is_before_first_record = next.is_multiple_of(PAGE_BYTES as u64);
+        next
     }
 
     /// Returns the position of the page's first record, or that of the next page.
@@ -77,7 +104,11 @@ impl WalChain {
             parse_page_header(page, self.position).ok_or(Halt::Invalid(Flaw::Page))?;
         let first = (header_bytes + continued_bytes).next_multiple_of(ALIGNMENT);
         self.is_before_first_record = first >= PAGE_BYTES;
-        Ok(self.position + first.min(PAGE_BYTES) as u64)
+        let next = self.position + first.min(PAGE_BYTES) as u64;
+        if next <= self.trusted.0 {
+            self.end.lsn = Lsn(next);
+        }
+        Ok(next)
     }
 
     /// Whether this segment has a valid record that was written after the chain's end. Behind the last record of a crashed server there
@@ -157,6 +188,25 @@ mod tests {
         let mut recycled = build(0, &[32, 32]);
         recycled.copy_within(40..104, 104);
         assert_eq!(read(&recycled), (Err(Halt::Invalid(Flaw::Link)), 104, false));
+    }
+
+    /// The records end at 72, at 104, at 136, at 9,160 on the second page, and at 9,184.
+    #[test]
+    fn a_flaw_counts_only_from_the_position_that_postgres_has_reached() {
+        let read = |flawed: &[usize], trusted: u64| {
+            let mut segment = build(0, &[32, 32, 32, 9_000, 24]);
+            for at in flawed {
+                segment[at + 4] ^= 1;
+            }
+            let mut chain = WalChain::new(BEGIN..Lsn(u64::MAX), 1 << 20).trusting(Lsn(BEGIN.0 + trusted));
+            let halt = chain.read(&segment, BEGIN).unwrap_err();
+            (halt, chain.end.lsn.0 - BEGIN.0, chain.last_record().unwrap().0 - BEGIN.0)
+        };
+        let (damaged, whole) = (Halt::Invalid(Flaw::Checksum), (Halt::Invalid(Flaw::NoRecord), 9_184, 9_160));
+        assert_eq!([0, 72].map(|trusted| read(&[72], trusted)), [(damaged, 72, 40); 2]);
+        assert_eq!([104, 9_160, 9_184].map(|trusted| read(&[72], trusted)), [whole; 3]);
+        assert_eq!(read(&[72, 9_160], 9_160), (damaged, 9_160, 40));
+        assert_eq!(read(&[136], PAGE_BYTES as u64), (damaged, 136, 104), "PostgreSQL has only asked for that page");
     }
 
     proptest! {

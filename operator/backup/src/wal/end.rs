@@ -9,17 +9,14 @@ use pgherd_core::postgres::lsn::Lsn;
 
 use super::{
     Cursor, Event, EventKind, PAGE_BYTES, Record,
-    records::{ALIGNMENT, HEAD_BYTES, RECORD_BYTES, parse_page_header, record_length, u32_at},
+    event::is_switch,
+    records::{HEAD_BYTES, parse_page_header, record_length, u32_at},
 };
-
-/// `xlp_info`: after a crash, PostgreSQL has given up the record that should have continued on this page.
-const OVERWRITES_RECORD: u8 = 0x08;
-/// `xl_info` and `xl_rmid` of the record that ends a segment early.
-const SWITCH: [u8; 2] = [0x40, 0];
-/// Where a record's header has `xl_prev`, the position of the record before it.
-pub(super) const LINK_AT: usize = 8;
-/// Where a record's header has `xl_crc`.
-const CHECKSUM_AT: usize = 20;
+use crate::headers::{
+    PageFlags,
+    record::{ALIGNMENT, CHECKSUM_AT, LINK_AT, RECORD_BYTES},
+    wal_page::FLAGS_AT,
+};
 
 /// How far WAL is known to be valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,7 +122,8 @@ impl WalEnd {
         let offset = (position % PAGE_BYTES as u64) as usize;
         let address = position - offset as u64;
         let (header_bytes, continued_bytes) = parse_page_header(page, address).ok_or(Halt::Invalid(Flaw::Page))?;
-        if page[2] & OVERWRITES_RECORD != 0 {
+        if Cursor::at(page, FLAGS_AT).u16().is_some_and(|flags| flags & PageFlags::of_page(page).overwrites_record != 0)
+        {
             *open = None;
         }
         if offset == 0 && continued_bytes != open.as_ref().map_or(0, |record| record.missing_bytes) {
@@ -148,9 +146,10 @@ impl WalEnd {
                 return Err(Halt::Limit);
             }
             (self.lsn, self.last_record) = (Lsn(address + at as u64), Some(record.begin));
-            let event = Event::parse(Record { begin: Lsn(record.begin), head: &record.head });
+            let record = Record { begin: Lsn(record.begin), head: &record.head };
+            let event = Event::parse(record);
             self.last_commit = event.filter(|it| it.kind == EventKind::Commit).map(|it| it.time).or(self.last_commit);
-            if [record.head[16] & 0xF0, record.head[17]] == SWITCH {
+            if is_switch(record) {
                 self.lsn = Lsn(self.lsn.0.next_multiple_of(self.segment_bytes));
                 return Ok(self.lsn.0);
             }
@@ -218,18 +217,22 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_record_that_was_given_up_after_a_crash_is_skipped() {
+    fn a_record_that_was_given_up_after_a_crash_is_skipped_by_the_flag_of_its_version() {
         let mut segment = segment_with(BEGIN, 0, &[30, PAGE_BYTES - 72, 24]);
         segment[72..76].copy_from_slice(&9_000_u32.to_le_bytes());
-        assert_eq!(find_end(&sign(segment.clone()), 0), 72);
-        segment[PAGE_BYTES + 2] |= OVERWRITES_RECORD;
-        assert_eq!(find_end(&sign(segment), 0), 8_240);
+        let mut find = |magic: u16, flags: u8| {
+            segment[PAGE_BYTES..][..2].copy_from_slice(&magic.to_le_bytes());
+            segment[PAGE_BYTES + 2] = flags;
+            find_end(&sign(segment.clone()), 0)
+        };
+        assert_eq!([0, 0x04, 0x08].map(|flags| find(0xD118, flags)), [72, 72, 8_240], "PostgreSQL 18");
+        assert_eq!([0, 0x04, 0x08].map(|flags| find(0xD122, flags)), [72, 8_240, 72], "PostgreSQL 19");
     }
 
     #[test]
     fn a_switch_ends_with_its_segment() {
         let mut segment = segment_with(BEGIN, 0, &[24]);
-        segment[56..58].copy_from_slice(&SWITCH);
+        segment[56..58].copy_from_slice(&[0x40, 0]);
         assert_eq!(find_end(&sign(segment), 0), SEGMENT_BYTES);
     }
 

@@ -5,12 +5,14 @@ use std::ops::Range;
 use jiff::Timestamp;
 use pgherd_core::postgres::{lsn::Lsn, version::CheckpointLayout};
 
-use super::records::{RECORD_BYTES, Record, RecordReader};
+use super::records::{Record, RecordReader};
+use crate::headers::{
+    manager::{TABLESPACE, TRANSACTION, XLOG},
+    record::{INFO_AT, LONG_DATA, MANAGER_AT, OPERATION, ORIGIN, RECORD_BYTES, SHORT_DATA, TOP_TRANSACTION},
+    transaction::{self, ABORT, ABORT_PREPARED, COMMIT, COMMIT_PREPARED, PREPARE},
+    xlog,
+};
 
-/// Resource managers.
-const XLOG: u8 = 0;
-const TRANSACTION: u8 = 1;
-const TABLESPACE: u8 = 5;
 /// PostgreSQL counts microseconds from the year 2000.
 const EPOCH_MICROSECONDS: i64 = 946_684_800_000_000;
 
@@ -42,14 +44,13 @@ impl<'a> Event<'a> {
         let number = |at: usize| Some(i64::from_le_bytes(data.get(at..at + 8)?.try_into().ok()?));
         let time = |at| Timestamp::from_microsecond(number(at)?.checked_add(EPOCH_MICROSECONDS)?).ok();
         let (time, kind) = match (manager, operation) {
-            // COMMIT, COMMIT_PREPARED, ABORT_PREPARED
-            (TRANSACTION, 0x00 | 0x30 | 0x40) => (time(0)?, EventKind::Commit),
-            // PREPARE
-            (TRANSACTION, 0x10) => (time(16)?, EventKind::Commit),
-            // ABORT, END_OF_RECOVERY
-            (TRANSACTION, 0x20) | (XLOG, 0x90) => (time(0)?, EventKind::Other),
-            (XLOG, 0x70) => (time(0)?, EventKind::RestorePoint(data.get(8..)?.split(|byte| *byte == 0).next()?)),
-            (XLOG, 0x00 | 0x10) => {
+            (TRANSACTION, COMMIT | COMMIT_PREPARED | ABORT_PREPARED) => (time(0)?, EventKind::Commit),
+            (TRANSACTION, PREPARE) => (time(transaction::PREPARED_TIME_AT)?, EventKind::Commit),
+            (TRANSACTION, ABORT) | (XLOG, xlog::END_OF_RECOVERY) => (time(0)?, EventKind::Other),
+            (XLOG, xlog::RESTORE_POINT) => {
+                (time(0)?, EventKind::RestorePoint(data.get(xlog::POINT_NAME_AT..)?.split(|byte| *byte == 0).next()?))
+            }
+            (XLOG, xlog::SHUTDOWN_CHECKPOINT | xlog::ONLINE_CHECKPOINT) => {
                 let seconds = number(CheckpointLayout::of_size(data.len())?.time_at)?;
                 (Timestamp::from_second(seconds).ok()?, EventKind::Checkpoint)
             }
@@ -61,35 +62,33 @@ impl<'a> Event<'a> {
 
 /// None for the records of other resource managers.
 fn find_operation(record: Record<'_>) -> Option<(u8, u8)> {
-    match (*record.head.get(17)?, *record.head.get(16)?) {
-        (manager @ (XLOG | TABLESPACE), info) => Some((manager, info & 0xF0)),
-        (TRANSACTION, info) => Some((TRANSACTION, info & 0x70)),
+    match (*record.head.get(MANAGER_AT)?, *record.head.get(INFO_AT)?) {
+        (manager @ (XLOG | TABLESPACE), info) => Some((manager, info & OPERATION)),
+        (TRANSACTION, info) => Some((TRANSACTION, info & transaction::OPERATION)),
         _ => None,
     }
 }
 
 /// Whether the record is an [`EventKind::Commit`].
 pub(super) fn is_commit(record: Record<'_>) -> bool {
-    matches!(find_operation(record), Some((TRANSACTION, 0x00 | 0x10 | 0x30 | 0x40)))
+    matches!(find_operation(record), Some((TRANSACTION, COMMIT | PREPARE | COMMIT_PREPARED | ABORT_PREPARED)))
 }
 
 /// Whether the record ends its segment early.
 pub(super) fn is_switch(record: Record<'_>) -> bool {
-    find_operation(record) == Some((XLOG, 0x40))
+    find_operation(record) == Some((XLOG, xlog::SWITCH))
 }
 
 pub(crate) fn creates_tablespace(record: Record<'_>) -> bool {
-    find_operation(record) == Some((TABLESPACE, 0x00))
+    find_operation(record) == Some((TABLESPACE, xlog::CREATE_TABLESPACE))
 }
 
 /// Skips the headers of a record that refers to no block.
 pub(super) fn find_main_data(mut body: &[u8]) -> Option<&[u8]> {
     loop {
         body = match body {
-            // The length of the data, short or long.
-            [255, _, data @ ..] | [254, _, _, _, _, data @ ..] => return Some(data),
-            // A replication origin, or the top-level transaction.
-            [253, _, _, rest @ ..] | [252, _, _, _, _, rest @ ..] => rest,
+            [SHORT_DATA, _, data @ ..] | [LONG_DATA, _, _, _, _, data @ ..] => return Some(data),
+            [ORIGIN, _, _, rest @ ..] | [TOP_TRANSACTION, _, _, _, _, rest @ ..] => rest,
             _ => return None,
         };
     }

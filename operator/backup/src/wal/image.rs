@@ -1,16 +1,12 @@
 //! Unpacks the image of a page in a WAL record. PostgreSQL leaves out the unused middle of the page, which it calls the hole, and
-//! compresses the rest as `wal_compression` says.
+//! compresses the rest as `wal_compression` says. An image of a server that was built with another page size can't be unpacked.
 
 use super::Cursor;
+use crate::headers::{
+    page::PAGE_BYTES,
+    record::{HAS_HOLE, LZ4, PGLZ, ZSTD},
+};
 
-/// `BLCKSZ`. An image of a server that was built with another size can't be unpacked.
-pub const PAGE_BYTES: usize = 8192;
-
-// The flags of an image.
-const HAS_HOLE: u8 = 0x01;
-const PGLZ: u8 = 0x04;
-const LZ4: u8 = 0x08;
-const ZSTD: u8 = 0x10;
 const COMPRESSION: u8 = PGLZ | LZ4 | ZSTD;
 
 /// `XLogRecordBlockImageHeader`.

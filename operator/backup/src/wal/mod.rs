@@ -54,7 +54,6 @@ pub use fetch::{Delivery, FetchOutcome, PARTIAL_PREFIX, fetch, fetch_along, plac
 pub(crate) use gaps::Files;
 pub use gaps::{decide_needed, missing_segments};
 pub use history::PLACEHOLDER;
-pub use image::PAGE_BYTES;
 pub(crate) use listing::WalListing;
 pub use name::{WalName, segment_name, segment_names};
 pub use new_commits::CommitSearch;
@@ -79,3 +78,5 @@ pub use timeline_switch::cut_at_switch;
 pub use uploads::Uploads;
 #[cfg(test)]
 pub(crate) use {blocks::tests::build_record, records::tests::segment_with};
+
+pub use crate::headers::page::PAGE_BYTES;

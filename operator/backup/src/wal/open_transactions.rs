@@ -1,5 +1,5 @@
 //! Tells a client's commit from that of an `ANALYZE`, which autovacuum runs on an idle database too. The WAL does not say who has
-//! committed, but it shows what each transaction has changed. The numbers are those of PostgreSQL 15 to 19.
+//! committed, but it shows what each transaction has changed.
 
 use std::collections::BTreeMap;
 
@@ -7,22 +7,19 @@ use super::{
     Cursor,
     blocks::{RecordHeader, find_first_file},
     event::{find_main_data, is_commit},
-    records::{RECORD_BYTES, Record},
+    records::Record,
+};
+use crate::headers::{
+    STATISTICS, heap,
+    manager::{BTREE, HEAP, HEAP2, STANDBY, TRANSACTION, XLOG},
+    record::{OPERATION, RECORD_BYTES},
+    transaction, xlog,
 };
 
-// Resource managers.
-const XLOG: u8 = 0;
-const TRANSACTION: u8 = 1;
-const STANDBY: u8 = 8;
-const HEAP2: u8 = 9;
-const HEAP: u8 = 10;
-const BTREE: u8 = 11;
-
-/// The files of `pg_statistic` and `pg_statistic_ext_data`, with their indexes and TOAST tables. `VACUUM FULL` gives them other numbers,
-/// and an `ANALYZE` then counts as a client's commit.
-const STATISTICS: [u32; 8] = [2619, 2696, 2840, 2841, 3429, 3430, 3431, 3433];
 /// The flags of a commit that has subtransactions, or that deletes files.
-const HAS_MORE: u32 = 0b110;
+const HAS_MORE: u32 = transaction::SUBTRANSACTIONS | transaction::FILES;
+const COMMIT_WITH_FLAGS: u8 = transaction::COMMIT | transaction::HAS_FLAGS;
+const ABORT_WITH_FLAGS: u8 = transaction::ABORT | transaction::HAS_FLAGS;
 /// Subtransactions never end by a record of their own, so the list needs a limit.
 const MOST_TRANSACTIONS: usize = 1_000;
 
@@ -42,18 +39,17 @@ impl OpenTransactions {
         let Some(header) = RecordHeader::parse(record) else { return false };
         let mut data = Cursor(record.head.get(RECORD_BYTES..).and_then(find_main_data).unwrap_or_default());
         let mut end = || self.0.as_mut().and_then(|open| open.remove(&header.transaction));
-        match (header.manager, header.info & 0xF0) {
+        match (header.manager, header.info & OPERATION) {
             // A commit without flags, and one with flags behind its time.
-            (TRANSACTION, 0x00) => return end() != Some(Changes::Statistics),
-            (TRANSACTION, 0x80) => {
+            (TRANSACTION, transaction::COMMIT) => return end() != Some(Changes::Statistics),
+            (TRANSACTION, COMMIT_WITH_FLAGS) => {
                 let has_more = data.u64().and_then(|_| data.u32()).is_none_or(|flags| flags & HAS_MORE != 0);
                 return end() != Some(Changes::Statistics) || has_more;
             }
-            (TRANSACTION, 0x20 | 0xA0) => _ = end(),
-            // The checkpoint of a shutdown, and the end of a recovery.
-            (XLOG, 0x00 | 0x90) => self.0 = Some(BTreeMap::new()),
+            (TRANSACTION, transaction::ABORT | ABORT_WITH_FLAGS) => _ = end(),
+            (XLOG, xlog::SHUTDOWN_CHECKPOINT | xlog::END_OF_RECOVERY) => self.0 = Some(BTreeMap::new()),
             // The list of running transactions begins with their number.
-            (STANDBY, 0x10) if data.u32() == Some(0) => self.0 = Some(BTreeMap::new()),
+            (STANDBY, xlog::RUNNING_TRANSACTIONS) if data.u32() == Some(0) => self.0 = Some(BTreeMap::new()),
             _ if header.transaction == 0 || changes_no_row(header) => {}
             _ => self.note(header, record),
         }
@@ -62,6 +58,7 @@ impl OpenTransactions {
 
     fn note(&mut self, header: RecordHeader, record: Record<'_>) {
         let Some(open) = &mut self.0 else { return };
+        // `VACUUM FULL` gives these files other numbers, and an `ANALYZE` then counts as a client's commit.
         let is_of_statistics = matches!(header.manager, HEAP | HEAP2 | BTREE)
             && find_first_file(record).is_some_and(|file| STATISTICS.contains(&file.number));
         let changes = if is_of_statistics { Changes::Statistics } else { Changes::Other };
@@ -74,10 +71,11 @@ impl OpenTransactions {
 
 /// These are hint bits, the next OID, invalidations, the cleanup of a page, command IDs, and the counts of rows in `pg_class`.
 fn changes_no_row(header: RecordHeader) -> bool {
-    matches!((header.manager, header.info & 0xF0), (XLOG, 0xA0 | 0x30))
+    matches!((header.manager, header.info & OPERATION), (XLOG, xlog::HINT_IMAGE | xlog::NEXT_OID))
+        || (header.manager, header.info & transaction::OPERATION) == (TRANSACTION, transaction::INVALIDATE)
         || matches!(
-            (header.manager, header.info & 0x70),
-            (TRANSACTION, 0x60) | (HEAP2, 0x10..=0x40 | 0x70) | (HEAP, 0x70)
+            (header.manager, header.info & heap::OPERATION),
+            (HEAP2, heap::FIRST_CLEANUP..=heap::LAST_CLEANUP | heap::NEW_COMMAND) | (HEAP, heap::IN_PLACE)
         )
 }
 

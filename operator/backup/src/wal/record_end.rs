@@ -3,7 +3,8 @@
 
 use pgherd_core::postgres::{content::PAGE_BYTES, lsn::Lsn};
 
-use super::records::{ALIGNMENT, parse_page_header, record_length};
+use super::records::{parse_page_header, record_length};
+use crate::headers::record::ALIGNMENT;
 
 /// A search goes back through a record of so many pages, which is 32 MiB.
 const MOST_PAGES: usize = 4_096;

@@ -2,18 +2,14 @@
 
 use pgherd_core::postgres::lsn::Lsn;
 
-/// `xlp_info`: the page begins with the rest of a record from the page before.
-const CONTINUES: u16 = 0x0001;
-/// `xlp_info`: the longer header of a segment's first page.
-const LONG: u16 = 0x0002;
-const SHORT_HEADER_BYTES: usize = 24;
-const LONG_HEADER_BYTES: usize = 40;
-/// `SizeOfXLogRecord`: no record is shorter.
-pub(super) const RECORD_BYTES: usize = 24;
+use super::Cursor;
+use crate::headers::{
+    record::{ALIGNMENT, RECORD_BYTES},
+    wal_page::{ADDRESS_AT, CONTINUES, FLAGS_AT, LONG, LONG_HEADER_BYTES, PAGE_SIZE_AT, REST_AT, SHORT_HEADER_BYTES},
+};
+
 /// `XLOG_BLCKSZ` is one of these.
 const PAGE_BYTES: std::ops::RangeInclusive<usize> = 1 << 10..=64 << 10;
-/// Records begin at multiples of it (`MAXALIGN`).
-pub(super) const ALIGNMENT: usize = 8;
 /// By default so much of a record is kept: enough for its headers, and for a checkpoint or a restore point.
 pub(super) const HEAD_BYTES: usize = 128;
 
@@ -58,7 +54,7 @@ impl RecordReader {
 
     /// Visits each record that ends in the segment at `begin`, except one whose start this reader has not seen.
     pub fn read(&mut self, segment: &[u8], begin: Lsn, visit: impl FnMut(Record<'_>)) {
-        let page_bytes = u32_at(segment, 36).and_then(|bytes| usize::try_from(bytes).ok());
+        let page_bytes = u32_at(segment, PAGE_SIZE_AT).and_then(|bytes| usize::try_from(bytes).ok());
         let Some(page_bytes) = page_bytes.filter(|bytes| bytes.is_power_of_two() && PAGE_BYTES.contains(bytes)) else {
             return;
         };
@@ -115,12 +111,12 @@ pub fn last_record(segment: &[u8], begin: Lsn) -> Option<Lsn> {
 /// Bytes of the header, and of the rest of a record from the page before. None for a page that is not of this position, such as one
 /// that was never written.
 pub(super) fn parse_page_header(page: &[u8], address: u64) -> Option<(usize, usize)> {
-    if u64::from_le_bytes(page.get(8..16)?.try_into().ok()?) != address {
+    if Cursor::at(page, ADDRESS_AT).u64()? != address {
         return None;
     }
-    let info = u16::from_le_bytes(page.get(2..4)?.try_into().ok()?);
+    let info = Cursor::at(page, FLAGS_AT).u16()?;
     let header = if info & LONG == 0 { SHORT_HEADER_BYTES } else { LONG_HEADER_BYTES };
-    let rest = if info & CONTINUES == 0 { 0 } else { usize::try_from(u32_at(page, 16)?).ok()? };
+    let rest = if info & CONTINUES == 0 { 0 } else { usize::try_from(u32_at(page, REST_AT)?).ok()? };
     Some((header, rest))
 }
 

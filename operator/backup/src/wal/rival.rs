@@ -17,7 +17,7 @@ use pgherd_core::postgres::{
 use tokio::task::spawn_blocking;
 
 use super::{Uploader, WalError, WalName, history::parse_history, newest::find_last_segment, read, segment_name};
-use crate::{recovery_plan::Branch, store::StoredObject};
+use crate::{headers::wal_page::ADDRESS_AT, recovery_plan::Branch, store::StoredObject};
 
 /// The WAL of a data directory.
 #[derive(Clone, Debug)]
@@ -193,7 +193,7 @@ fn observe_holdings(own: &VolumeWal) -> Result<Holdings, WalError> {
 /// `xlp_pageaddr` of the first page. None if a checkpoint has just removed the file.
 fn read_position(path: &Path) -> Option<u64> {
     let mut position = [0; 8];
-    fs::File::open(path).ok()?.read_exact_at(&mut position, 8).ok()?;
+    fs::File::open(path).ok()?.read_exact_at(&mut position, ADDRESS_AT as u64).ok()?;
     Some(u64::from_le_bytes(position))
 }
 

@@ -2,11 +2,10 @@
 
 use pgherd_core::postgres::lsn::Lsn;
 
-use super::{WalError, name::WalName};
-
-/// Set in the first page of a segment: the long header follows.
-const LONG_HEADER: u16 = 0x0002;
-const LONG_HEADER_BYTES: usize = 40;
+use super::{Cursor, WalError, name::WalName};
+use crate::headers::wal_page::{
+    ADDRESS_AT, FLAGS_AT, LONG, LONG_HEADER_BYTES, SEGMENT_SIZE_AT, SYSTEM_ID_AT, TIMELINE_AT,
+};
 
 /// Checks that a segment's bytes are what its name says, and of this database system.
 pub(super) fn validate_segment(bytes: &[u8], name: &str, parsed: WalName, system_id: &str) -> Result<(), WalError> {
@@ -52,11 +51,16 @@ fn parse_header(bytes: &[u8]) -> Option<Header> {
     let head = bytes.get(..LONG_HEADER_BYTES)?;
     let u32_at = |at: usize| Some(u32::from_le_bytes(head.get(at..at + 4)?.try_into().ok()?));
     let u64_at = |at: usize| Some(u64::from_le_bytes(head.get(at..at + 8)?.try_into().ok()?));
-    let info = u16::from_le_bytes(head.get(2..4)?.try_into().ok()?);
-    if info & LONG_HEADER == 0 {
+    let info = Cursor::at(head, FLAGS_AT).u16()?;
+    if info & LONG == 0 {
         return None;
     }
-    Some(Header { timeline: u32_at(4)?, page_address: u64_at(8)?, system_id: u64_at(24)?, segment_bytes: u32_at(32)? })
+    Some(Header {
+        timeline: u32_at(TIMELINE_AT)?,
+        page_address: u64_at(ADDRESS_AT)?,
+        system_id: u64_at(SYSTEM_ID_AT)?,
+        segment_bytes: u32_at(SEGMENT_SIZE_AT)?,
+    })
 }
 
 #[cfg(test)]
@@ -67,7 +71,7 @@ pub(crate) mod tests {
     pub(crate) fn segment(timeline: u32, position: u64, system_id: u64) -> Vec<u8> {
         let mut bytes = vec![0; 1 << 20];
         bytes[..2].copy_from_slice(&0xD110u16.to_le_bytes());
-        bytes[2..4].copy_from_slice(&LONG_HEADER.to_le_bytes());
+        bytes[2..4].copy_from_slice(&LONG.to_le_bytes());
         bytes[4..8].copy_from_slice(&timeline.to_le_bytes());
         bytes[8..16].copy_from_slice(&position.to_le_bytes());
         bytes[24..32].copy_from_slice(&system_id.to_le_bytes());

@@ -2,6 +2,7 @@
 
 use std::{fs, io, path::Path};
 
+use pgherd_backup::headers::control::{SLOT_DATABASE_AT, SLOT_RESTART_AT};
 use pgherd_core::{agent_api::InstanceConfig, postgres::lsn::Lsn};
 
 use super::observe_control;
@@ -9,10 +10,6 @@ use crate::{
     postgres::{binaries::Binaries, error::PostgresError},
     volume::folders::{exists, list_names},
 };
-
-/// Where `ReplicationSlotPersistentData` has `database` and `restart_lsn` in a slot's file `state`.
-const SLOT_DATABASE_AT: usize = 80;
-const SLOT_RESTART_AT: usize = 96;
 
 /// The lowest of these positions: the beginning of the crash recovery, the WAL that a logical slot has yet to decode, and the WAL that
 /// has no summary for incremental backups yet.
