@@ -73,6 +73,8 @@ async fn a_dump_loads_with_pg_restore_and_one_whose_program_dies_is_not_listed()
     server.sql("CREATE ROLE wiki LOGIN PASSWORD 'secret'; CREATE TABLE pages AS SELECT generate_series(1, 500) id");
     server.sql(&format!("CREATE DATABASE \"{ODD}\""));
     server.sql("ALTER DATABASE postgres SET statement_timeout = '20s'");
+    // Every cluster has these, so a dump that had them too would not load.
+    server.sql("CREATE SCHEMA pgherd_pooler; CREATE SCHEMA pgherd_warming");
     let store = minio.store().await;
     let (backup, _) = take(&server, &store, minio.location()).await;
     let (location, binaries) = (&backup.cluster, Binaries::observe().unwrap());

@@ -26,6 +26,10 @@ use super::{
     server::{ScratchServer, first_words},
 };
 
+/// Every cluster makes these schemas in its database `postgres`. In a dump they would collide with the target's, and their functions load
+/// only for a superuser.
+const WITHOUT_OWN_SCHEMAS: [&str; 2] = ["--exclude-schema=pgherd_pooler", "--exclude-schema=pgherd_warming"];
+
 /// What one run of a program dumps.
 #[derive(Clone, Copy)]
 enum Content<'a> {
@@ -139,6 +143,9 @@ async fn dump_file(
         .args(flags)
         .args(["--no-password", "--username", SUPERUSER, "--port", &port.to_string(), "--host"])
         .arg(sockets);
+    if database.is_some_and(|database| database.name == "postgres") {
+        command.args(WITHOUT_OWN_SCHEMAS);
+    }
     // As an argument, a name with `=` would be read as a connection string.
     command.env_remove("PGDATABASE").envs(database.map(|database| ("PGDATABASE", database.name_for_libpq())));
     // In the database's own encoding nothing is converted, so no byte can be refused.
