@@ -15,7 +15,7 @@ use pgherd_agent::{
     process::run::{assemble, run_agent},
 };
 use pgherd_core::{
-    agent_api::{Bootstrap, InstanceConfig, InstanceSize, RecoveryTarget},
+    agent_api::{Bootstrap, InstanceConfig, InstanceSize, RecoveryTarget, WalJudge},
     cluster::register::{Holder, Register, Term},
 };
 use pgherd_e2e::Result;
@@ -48,7 +48,8 @@ pub(crate) async fn run(args: AgentArgs) -> Result<()> {
     start_log();
     let mut terminate = signal(SignalKind::terminate())?;
     let from = serde_json::from_slice(&fs::read(&args.location)?)?;
-    let bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None };
+    let bootstrap =
+        Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None, judge: WalJudge::default() };
     let parameters = serde_json::from_str(&args.parameters)?;
     let config = InstanceConfig { size: SIZE, parameters, ..InstanceConfig::new("copy", "bench", 1, bootstrap) };
     let holder = Holder { pod: POD.into(), pod_uid: POD.into(), ..Holder::default() };

@@ -1,6 +1,6 @@
 //! The notes about breaks in the archived WAL, `notes/break-*.json`. At a break, the archive has every file, but no replay gets further.
 //! Whoever finds one notes it, so that the primary's status and the next backup know of it. A recovery takes a note only as a reason to
-//! read the WAL there, so a wrong note refuses nothing.
+//! read the WAL there, so a wrong note refuses nothing. A test restore deletes a note once it has read past that place.
 
 use std::fmt;
 

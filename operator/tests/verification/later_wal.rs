@@ -12,6 +12,21 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_gap_after_the_backup_is_named_and_does_not_fail_the_test_restore() {
+    let dir = workspace();
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
+    let store = minio.store().await;
+    let (backup, _) = take(&server, &store, minio.location()).await;
+    archive(&server, &store, &backup.cluster).await;
+    let lost = archive(&server, &store, &backup.cluster).await.pop().unwrap();
+    archive(&server, &store, &backup.cluster).await;
+    store.delete(&backup.cluster.wal_key(&lost)).await.unwrap();
+
+    assert_eq!(try_it(&store, &backup, &[]).await.unwrap().later_gap, Some(lost));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_break_after_the_backup_fails_the_test_restore_and_is_noted_until_it_is_repaired() {
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);

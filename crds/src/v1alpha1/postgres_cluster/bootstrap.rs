@@ -71,6 +71,8 @@ pub enum LocaleProvider {
     .message("a standby always follows the source's newest timeline, and does not expire: remove timeline and keepFor"))]
 #[x_kube(validation = Rule::new("!has(self.from.connectionSecretRef) || (has(self.target) && has(self.target.standby))")
     .message("from.connectionSecretRef needs target.standby: the cluster follows that server until you promote it"))]
+#[x_kube(validation = Rule::new("!(has(self.letPostgresTry) && self.letPostgresTry) || !(has(self.from.archive) || (has(self.target) && has(self.target.standby)))")
+    .message("letPostgresTry has no effect on from.archive or on a standby: remove it"))]
 pub struct Recovery {
     /// The backup to restore, or the server to follow.
     pub from: RecoverySource,
@@ -82,6 +84,10 @@ pub struct Recovery {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub timeline: Option<u32>,
+    /// If true, PostgreSQL tries the recovery even if pgherd finds a break in the WAL, or does not find the target there. The cluster
+    /// still opens only if the recovery reaches its target, or the end of the archive. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub let_postgres_try: Option<bool>,
     /// The operator deletes the cluster with its volumes this long after its recovery has completed: from 10m to 24h. It can only
     /// be set when the cluster is created. It needs `deletionPolicy: Delete`, and no `backup`. To keep the copy after all, remove
     /// `bootstrap`. Default: the cluster stays.

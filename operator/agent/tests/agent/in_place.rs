@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use nix::sys::signal::{Signal, kill};
 use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, postgres::stray};
 use pgherd_core::{
-    agent_api::{Bootstrap, InstanceConfig, Phase, RecoveryTarget},
+    agent_api::{Bootstrap, InstanceConfig, Phase, RecoveryTarget, WalJudge},
     backup::record::BackupLocation,
     cluster::{
         register::{Register, VoterSet},
@@ -203,7 +203,12 @@ async fn a_time_that_an_earlier_restore_left_behind_gives_the_data_of_that_time(
     for (target, timeline, marks) in [(on_the_second, None, "a x"), (RecoveryTarget::Latest, Some(1), "a b mistake")] {
         let mut copy = prepare(1);
         copy.config.store = None;
-        copy.config.bootstrap = Bootstrap::Recovery { from: from.clone(), target, timeline: timeline.map(TimelineId) };
+        copy.config.bootstrap = Bootstrap::Recovery {
+            from: from.clone(),
+            target,
+            timeline: timeline.map(TimelineId),
+            judge: WalJudge::default(),
+        };
         let instance = bring_up(&copy, 1).await.pop().unwrap();
         assert_eq!(read_marks(&instance).await, marks);
         instance.terminate().await;
@@ -220,8 +225,12 @@ async fn a_recovery_is_refused_before_the_download_for_later_data_of_its_own_or_
         let mut cluster = prepare(1);
         cluster.config.store = Some(minio.config.clone());
         cluster.config.store.as_mut().unwrap().prefix = "two".to_owned();
-        cluster.config.bootstrap =
-            Bootstrap::Recovery { from: from.clone(), target: RecoveryTarget::Immediate, timeline: None };
+        cluster.config.bootstrap = Bootstrap::Recovery {
+            from: from.clone(),
+            target: RecoveryTarget::Immediate,
+            timeline: None,
+            judge: WalJudge::default(),
+        };
         cluster
     };
     let second = manifest();

@@ -5,7 +5,7 @@ use std::{fs, iter::repeat};
 use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, postgres::stray};
 use pgherd_backup::restore::{INCOMPLETE_MARKER, JOURNAL_NAME};
 use pgherd_core::{
-    agent_api::{Bootstrap, InstanceConfig, InstanceStatus, Phase, RecoveryTarget, ReplicaSourcePolicy},
+    agent_api::{Bootstrap, InstanceConfig, InstanceStatus, Phase, RecoveryTarget, ReplicaSourcePolicy, WalJudge},
     backup::record::BackupLocation,
     cluster::register::{Register, VoterSet},
 };
@@ -73,7 +73,12 @@ impl Source {
 
     fn ask_for(&self, point: &str) -> Bootstrap {
         let from = BackupLocation { cluster: own_location(&self.primary.agent).unwrap(), backup_id: String::new() };
-        Bootstrap::Recovery { from, target: RecoveryTarget::Name(point.to_owned()), timeline: None }
+        Bootstrap::Recovery {
+            from,
+            target: RecoveryTarget::Name(point.to_owned()),
+            timeline: None,
+            judge: WalJudge::default(),
+        }
     }
 
     /// A copy that recovers to the restore point 4, and whose replay waits for the segment of the row `id`.

@@ -4,7 +4,9 @@ use std::{fs, path::Path, process::Command};
 
 use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister};
 use pgherd_core::{
-    agent_api::{Bootstrap, DataSource, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat},
+    agent_api::{
+        Bootstrap, DataSource, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat, WalJudge,
+    },
     backup::record::{BackupLocation, ClusterLocation},
     cluster::register::{Register, VoterSet},
 };
@@ -64,7 +66,8 @@ async fn archive_source(minio: &Server) -> ClusterLocation {
 fn masked_copy(minio: &Server, source: ClusterLocation, role: Option<&str>) -> Cluster {
     let mut copy = cluster(minio, "copy");
     let from = BackupLocation { cluster: source, backup_id: String::new() };
-    copy.config.bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None };
+    copy.config.bootstrap =
+        Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None, judge: WalJudge::default() };
     let (name, database, role) = ("mask".to_owned(), "app".to_owned(), role.map(str::to_owned));
     let plan = ScriptPlan { name, database, role, repeat: ScriptRepeat::InEachCopy, is_secret: false };
     copy.config.copy_scripts = vec![plan];

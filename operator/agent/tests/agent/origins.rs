@@ -10,7 +10,7 @@ use pgherd_agent::{
 };
 use pgherd_backup::wal::{OWNER_NAME, find_origin, is_archived};
 use pgherd_core::{
-    agent_api::{Bootstrap, InstanceConfig, InstanceStatus, Phase, RecoveryTarget},
+    agent_api::{Bootstrap, InstanceConfig, InstanceStatus, Phase, RecoveryTarget, WalJudge},
     backup::record::{BackupLocation, ClusterLocation},
     cluster::register::{Register, Term, VoterSet},
 };
@@ -34,7 +34,8 @@ fn cluster(minio: &Server, prefix: &str, source: Option<&ClusterLocation>) -> Cl
     cluster.config = archiving_to(&cluster.config, minio, prefix);
     if let Some(source) = source {
         let from = BackupLocation { cluster: source.clone(), backup_id: String::new() };
-        cluster.config.bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Immediate, timeline: None };
+        cluster.config.bootstrap =
+            Bootstrap::Recovery { from, target: RecoveryTarget::Immediate, timeline: None, judge: WalJudge::default() };
     }
     cluster
 }

@@ -2,7 +2,7 @@
 
 use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister};
 use pgherd_core::{
-    agent_api::{Bootstrap, Phase, RecoveryTarget},
+    agent_api::{Bootstrap, Phase, RecoveryTarget, WalJudge},
     backup::record::BackupLocation,
     cluster::register::{Register, VoterSet},
 };
@@ -50,7 +50,8 @@ async fn the_replay_waits_for_a_store_that_answers_503_and_says_so() {
     proxy.inject(outage, usize::MAX, 1, move |head| head.contains(&failing));
     location.store.endpoint.clone_from(&proxy.endpoint);
     let (mut cluster, from) = (build_cluster(), BackupLocation { cluster: location, backup_id: String::new() });
-    cluster.config.bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None };
+    cluster.config.bootstrap =
+        Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None, judge: WalJudge::default() };
     let copy = cluster.start("c-0", "uid-0");
     let waiting = format!("waiting for the object store to deliver the WAL file {segment}: ");
     let told =

@@ -6,10 +6,10 @@ use jiff::Timestamp;
 use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, postgres::binaries::Binaries};
 use pgherd_backup::{store::ObjectStore, wal::segment_name};
 use pgherd_core::{
-    agent_api::{Bootstrap, InstanceStatus, Phase, RecoveryTarget},
+    agent_api::{Bootstrap, InstanceStatus, Phase, RecoveryTarget, WalJudge},
     backup::record::BackupLocation,
     cluster::register::{Register, VoterSet},
-    postgres::{lsn::Lsn, segment::is_segment_name},
+    postgres::{lsn::Lsn, segment::is_segment_name, timeline::TimelineId},
 };
 use pgherd_test_kit::{
     broken_wal::{Damage, find_offered_position},
@@ -71,7 +71,7 @@ pub(crate) async fn archive_broken_row(primary: &Instance, damage: fn(Lsn) -> Da
 
 pub(crate) fn recover_from(source: &Instance, target: RecoveryTarget) -> Bootstrap {
     let from = BackupLocation { cluster: own_location(&source.agent).unwrap(), backup_id: String::new() };
-    Bootstrap::Recovery { from, target, timeline: None }
+    Bootstrap::Recovery { from, target, timeline: None, judge: WalJudge::default() }
 }
 
 /// Returns the message of a recovery that must not open.
@@ -127,6 +127,40 @@ async fn every_kind_of_target_behind_a_damaged_record_or_object_offers_a_positio
         }
         source.terminate().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_that_lets_postgres_try_stays_closed_until_postgres_reaches_the_target() {
+    let (_cluster, _minio, source) = start_source().await;
+    let begin = find_next_record(&source).await;
+    wait_write(&source, ROW).await;
+    let target = RecoveryTarget::Time(Timestamp::now().to_string());
+    wait_write(&source, ROW).await;
+    write_and_archive(&source).await;
+    let (location, segment) = (own_location(&source.agent).unwrap(), segment_name(TimelineId(1), begin, 1 << 20));
+    let store = ObjectStore::connect(&location.store).await.unwrap();
+    let whole = store.get(&location.wal_key(&segment)).await.unwrap().unwrap();
+    Damage::Record(begin).apply(&store, &location, &segment).await;
+
+    let mut cluster = build_cluster();
+    cluster.config.bootstrap = recover_from(&source, target);
+    let copy = cluster.start("c-0", "uid-0");
+    let refusal = await_failure(&copy).await;
+    assert!(refusal.contains("not possible") && refusal.contains("letPostgresTry"), "{refusal}");
+    copy.config.send_modify(|config| {
+        let Bootstrap::Recovery { judge, .. } = &mut Arc::make_mut(config).bootstrap else { panic!("it is no copy") };
+        *judge = WalJudge::Postgres;
+    });
+    let has_tried =
+        |status: &InstanceStatus| status.phase == Phase::Failed && !status.message.contains("letPostgresTry");
+    let tried = wait_for(&copy, "failed in PostgreSQL", has_tried).await;
+    assert!(tried.member.is_none() && tried.message.contains(&segment), "{}", tried.message);
+
+    store.put(&location.wal_key(&segment), whole).await.unwrap();
+    wait_for(&copy, "open", |status| status.phase == Phase::Primary).await;
+    assert_eq!(copy.count_rows().await, 2);
+    copy.terminate().await;
+    source.terminate().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -22,12 +22,23 @@ const OF_SERVER: &str = "PostgreSQL has taken that position for the end of the W
 /// The WAL of one reach in its store.
 #[derive(Clone, Copy)]
 pub(super) struct ArchivedWal<'a> {
-    pub(super) store: &'a ObjectStore,
-    pub(super) location: &'a ClusterLocation,
-    pub(super) reach: &'a Reach,
+    store: &'a ObjectStore,
+    location: &'a ClusterLocation,
+    reach: &'a Reach,
+    /// PostgreSQL has replayed this WAL up to here.
+    replayed: Option<Lsn>,
 }
 
-impl ArchivedWal<'_> {
+impl<'a> ArchivedWal<'a> {
+    pub(super) fn new(store: &'a ObjectStore, location: &'a ClusterLocation, reach: &'a Reach) -> Self {
+        Self { store, location, reach, replayed: None }
+    }
+
+    /// PostgreSQL is the judge of its own WAL, so no flaw counts before a position that it has reached.
+    pub(super) fn replayed_to(self, position: Lsn) -> Self {
+        Self { replayed: Some(position), ..self }
+    }
+
     /// The first place within `span`, or right at its end, that the archive lets no replay pass.
     pub(super) async fn find_break(self, span: Range<Lsn>) -> Result<Option<EarlyEnd>, ProofError> {
         Ok(self.find_end(span).await?.filter(|end| end.cause != EndCause::Server))
@@ -52,10 +63,10 @@ impl ArchivedWal<'_> {
 
     /// Also says whether it has met a valid record.
     async fn read(self, span: Range<Lsn>) -> Result<(Option<EarlyEnd>, bool), ProofError> {
-        let Self { store, location, reach } = self;
+        let Self { store, location, reach, replayed } = self;
         let requests = if span.end >= reach.end { count_requests(reach) } else { 1 };
         let mut reads = read_ahead(store, location, reach, span.start, requests);
-        let mut chain = WalChain::new(span, reach.segment_bytes);
+        let mut chain = WalChain::new(span, reach.segment_bytes).trusting(replayed.unwrap_or_default());
         while let Some((piece, segment)) = reads.next().await {
             let halt = match segment {
                 Ok(segment) => {
@@ -83,6 +94,7 @@ impl ArchivedWal<'_> {
                     reachable: last_record.unwrap_or(reach.start),
                     timeline: reach.history.timeline,
                     last_commit: chain.end.last_commit,
+                    has_postgres_tried: replayed.is_some(),
                 };
                 return Ok((Some(end), last_record.is_some()));
             }

@@ -21,6 +21,8 @@ pub struct EarlyEnd {
     pub timeline: TimelineId,
     /// The time of the last commit before it, if that is in the WAL nearby.
     pub last_commit: Option<Timestamp>,
+    /// False if only pgherd's reader has stopped there.
+    pub has_postgres_tried: bool,
 }
 
 /// What is at fault.
@@ -39,7 +41,16 @@ impl fmt::Display for EarlyEnd {
         let Self { at, reachable, timeline: TimelineId(timeline), .. } = self;
         write!(f, "{at}. To accept the loss of all later commits, restore to the position {reachable}")?;
         self.last_commit.map_or(Ok(()), |time| write!(f, ", whose last commit is from {time}"))?;
-        write!(f, ". In a manifest that is target.lsn, and `kubectl pgherd` takes it as the id {timeline}:{reachable}")
+        write!(
+            f,
+            ". In a manifest that is target.lsn, and `kubectl pgherd` takes it as the id {timeline}:{reachable}"
+        )?;
+        if self.cause == EndCause::Break && !self.has_postgres_tried {
+            f.write_str(
+                ". To have PostgreSQL judge that WAL first, restore a copy with letPostgresTry or --let-postgres-try",
+            )?;
+        }
+        Ok(())
     }
 }
 

@@ -175,6 +175,14 @@ pub enum ProofError {
 }
 
 impl ProofError {
+    /// Whether only pgherd's reading of the WAL's records speaks against the recovery.
+    pub(super) fn rests_on_reader(&self) -> bool {
+        matches!(
+            self,
+            Self::EndsEarly(_) | Self::NotReached { .. } | Self::NoRestorePoint { .. } | Self::NoRecord { .. }
+        )
+    }
+
     pub(super) fn missing(name: String) -> Self {
         Self::Missing { count: 1, names: vec![name], reachable: None }
     }

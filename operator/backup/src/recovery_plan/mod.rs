@@ -29,7 +29,7 @@ use std::collections::BTreeSet;
 use futures::future::join3;
 use jiff::Timestamp;
 use pgherd_core::{
-    agent_api::RecoveryTarget,
+    agent_api::{RecoveryTarget, WalJudge},
     backup::{
         chain::warn_of_chain,
         record::{BackupLocation, BackupRecord, ClusterLocation},
@@ -77,6 +77,8 @@ pub struct RecoveryQuestion {
     pub failed: BTreeSet<String>,
     /// Where an earlier attempt has ended early. The WAL is read there, as at the breaks that the store has notes of.
     pub suspected: Option<WalBreak>,
+    /// Whether pgherd's reader of the WAL may refuse the recovery.
+    pub judge: WalJudge,
     /// Where recovery stops.
     pub target: RecoveryTarget,
     /// Whose history it follows. None for the one that was being written at a target's time. For other targets that is the present
@@ -107,6 +109,7 @@ impl RecoveryQuestion {
             backup_id: None,
             failed,
             suspected: None,
+            judge: WalJudge::default(),
             target,
             timeline: None,
             present: None,
@@ -140,8 +143,8 @@ pub struct ProvenRecovery {
     pub followed: TimelineId,
     /// The timeline on which it ends. Told a later one, PostgreSQL would write a history whose switch points go back.
     pub timeline: TimelineId,
-    /// What PostgreSQL is told. Never a time, for which it replays all that precedes the next commit, such as the work of a
-    /// `DROP DATABASE`. Never `immediate`, for which it needs a record behind the backup.
+    /// What PostgreSQL is told. Never `immediate`, for which it needs a record behind the backup. A time only if the user lets PostgreSQL
+    /// try, because it then replays all that precedes the next commit, such as the work of a `DROP DATABASE`.
     pub target: RecoveryTarget,
     /// Where the replay ends, as far as the archive shows that now.
     pub end: Lsn,
@@ -194,13 +197,11 @@ pub async fn prove_recovery(
     let written = question.present.filter(|present| present.timeline == followed).map(|present| present.written);
     let reach = inventory.route_along(history.clone()).reach(&backup, written);
     let archive = Archive { store, location, backup: &backup, reach: &reach, log: &question.search };
-    let stop = archive.find_stop(&target).await?;
-    let mut breaks = breaks.unwrap_or_else(|error| {
+    let breaks = breaks.unwrap_or_else(|error| {
         tracing::warn!(%error, "failed to read the notes about breaks in the WAL");
         Vec::new()
     });
-    breaks.extend(question.suspected.clone());
-    archive.refuse_breaks(&breaks, stop).await?;
+    let (stop, unproven) = Box::pin(prove_stop(&archive, question, &target, &breaks)).await?;
     let ends_with_backup = matches!(stop, Stop::EndOfBackup);
     let history = if ends_with_backup { end_history_at(backup.timeline, backup.stop_lsn) } else { history };
     let (target, last, last_commit) = match stop {
@@ -224,12 +225,35 @@ pub async fn prove_recovery(
         history,
         followed,
         timeline,
-        target,
+        target: unproven.unwrap_or(target),
         end: last,
         planned: PlannedEnd { reach, stop },
         ends_with_backup,
         last_commit,
     })
+}
+
+/// Also returns the user's own target, if PostgreSQL must find it by itself.
+async fn prove_stop(
+    archive: &Archive<'_>,
+    question: &RecoveryQuestion,
+    target: &Target,
+    noted: &[WalBreak],
+) -> Result<(Stop, Option<RecoveryTarget>), ProofError> {
+    let (stop, unproven) = match (archive.find_stop(target).await, question.judge) {
+        (Err(objection), WalJudge::Postgres) if objection.rests_on_reader() => {
+            tracing::warn!(%objection, "pgherd would refuse this recovery, but was asked to let PostgreSQL try");
+            (archive.estimate_stop(target).await?, Some(target.render()))
+        }
+        (stop, _) => (stop?, None),
+    };
+    if let Some(suspected) = &question.suspected {
+        archive.refuse_repetition(suspected.lsn, stop).await?;
+    }
+    if question.judge == WalJudge::PgherdFirst {
+        archive.refuse_breaks(noted, stop).await?;
+    }
+    Ok((stop, unproven))
 }
 
 /// The history that is named, or else the present or the newest one.

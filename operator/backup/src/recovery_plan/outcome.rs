@@ -63,7 +63,7 @@ impl PlannedEnd {
         if ended.end < self.reach.start {
             return Ok(None);
         }
-        let wal = ArchivedWal { store, location, reach: &self.reach };
+        let wal = ArchivedWal::new(store, location, &self.reach).replayed_to(ended.start);
         let found = match wal.find_end(ended.clone()).await? {
             // The WAL does not show where PostgreSQL has stopped, so only the start of the range is certain.
             Some(end) if end.cause == EndCause::Server && !ended.is_empty() => {

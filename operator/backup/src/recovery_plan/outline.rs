@@ -70,7 +70,8 @@ pub async fn look_at_source(
         let earlier = Lsn(position.0.saturating_sub(1) / segment_bytes * segment_bytes);
         let stop_lsn = if scan.outline.has_segment_of(earlier) { earlier } else { position };
         let reach = inventory.route_along(history).reach(&BackupRecord { stop_lsn, ..oldest.clone() }, None);
-        let found = ArchivedWal { store, location, reach: &reach }.find_break(position..position).await?;
+        let found =
+            ArchivedWal::new(store, location, &reach).replayed_to(position).find_break(position..position).await?;
         scan.broken = found.filter(|end| end.cause == EndCause::Break).map(|end| WalBreak { lsn: position, ..end.at });
     }
     Ok(scan)

@@ -10,6 +10,8 @@ use crate::wal::{Event, EventKind, RecordReader, creates_tablespace};
 pub enum Goal {
     /// The last commit before the first record with a later time.
     Time(Timestamp),
+    /// The first one with a later time.
+    After(Timestamp),
     /// The first one that begins here or later.
     Lsn(Lsn),
     /// The first restore point of this name.
@@ -81,6 +83,7 @@ impl Search {
         let is_goal = match (&self.goal, event) {
             _ if self.is_over => false,
             (&Goal::Time(time), Some(event)) => return self.note_time(at, event, time),
+            (Goal::After(time), Some(event)) => event.time > *time,
             (Goal::Name(name), Some(event)) => event.kind == EventKind::RestorePoint(name.as_bytes()),
             (Goal::Lsn(lsn) | Goal::TablespaceBefore(lsn), _) => at >= *lsn,
             (_, None) => false,

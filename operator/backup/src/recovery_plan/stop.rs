@@ -79,6 +79,39 @@ impl Archive<'_> {
         Ok(())
     }
 
+    /// Refuses a recovery if PostgreSQL has stopped at `ended` before, and the cause is still in the WAL.
+    pub(super) async fn refuse_repetition(&self, ended: Lsn, stop: Stop) -> Result<(), ProofError> {
+        if ended < self.reach.start || !stop.is_beyond(ended) {
+            return Ok(());
+        }
+        self.wal().replayed_to(ended).find_break(ended..ended).await?.map_or(Ok(()), |end| Err(end.into()))
+    }
+
+    /// Where PostgreSQL will probably find a target that [`Self::find_stop`] has refused. It checks no record, so it proves nothing. The
+    /// result only chooses the last timeline, and says which segments are worth fetching ahead.
+    pub(super) async fn estimate_stop(&self, target: &Target) -> Result<Stop, ProofError> {
+        let goal = match target {
+            Target::EndOfBackup => return Ok(Stop::EndOfBackup),
+            Target::EndOfArchive => return Ok(Stop::EndOfArchive),
+            Target::Lsn(lsn) => return Ok(Stop::Behind(*lsn, None)),
+            Target::Time(time) => Goal::After(*time),
+            Target::Name(name) => Goal::Name(name.clone()),
+        };
+        let (from, store) = (self.backup.stop_lsn, self.patient_store());
+        let mut reads = read_ahead(&store, self.location, self.reach, from, count_requests(self.reach));
+        let mut search = Search::new(goal, from);
+        while !search.is_over()
+            && let Some((piece, segment)) = reads.next().await
+        {
+            let segment = segment?;
+            search = spawn_blocking(move || search.read(&segment, piece.span.start)).await.map_err(WalError::from)?;
+        }
+        Ok(match search.found() {
+            Some(Found::Record(at) | Found::Commit(at, _)) => Stop::Behind(at, None),
+            _ => Stop::Behind(self.reach.end, None),
+        })
+    }
+
     /// Refuses a recovery that replays a `CREATE TABLESPACE`. `last` is a position in its last record.
     pub(super) async fn refuse_new_tablespace(&self, last: Lsn) -> Result<(), ProofError> {
         match self.search(Goal::TablespaceBefore(last), self.backup.stop_lsn).await? {
@@ -88,7 +121,11 @@ impl Archive<'_> {
     }
 
     fn wal(&self) -> ArchivedWal<'_> {
-        ArchivedWal { store: self.store, location: self.location, reach: self.reach }
+        ArchivedWal::new(self.store, self.location, self.reach)
+    }
+
+    fn patient_store(&self) -> ObjectStore {
+        self.store.with_retry_budget(LONG_RETRY_BUDGET, &CancellationToken::new())
     }
 
     /// A name that is mistyped is asked for again and again, so only new WAL is read after a refusal.
@@ -154,9 +191,7 @@ impl Archive<'_> {
         // A position is found in the first segment as a rule. Any other search is long, and outlasts an outage of the store.
         let (store, requests) = match goal {
             Goal::Lsn(_) => (self.store.clone(), 1),
-            _ => {
-                (self.store.with_retry_budget(LONG_RETRY_BUDGET, &CancellationToken::new()), count_requests(self.reach))
-            }
+            _ => (self.patient_store(), count_requests(self.reach)),
         };
         let progress = self.log.begin((numbers.end - numbers.start).saturating_mul(bytes));
         let (mut search, mut reads) =

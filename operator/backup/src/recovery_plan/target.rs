@@ -37,6 +37,17 @@ impl Target {
         })
     }
 
+    /// The same target in a form that PostgreSQL can be given.
+    pub(super) fn render(&self) -> RecoveryTarget {
+        match self {
+            Self::Time(time) => RecoveryTarget::Time(time.to_string()),
+            Self::Lsn(lsn) => RecoveryTarget::Lsn(*lsn),
+            Self::EndOfBackup => RecoveryTarget::Immediate,
+            Self::Name(name) => RecoveryTarget::Name(name.clone()),
+            Self::EndOfArchive => RecoveryTarget::Latest,
+        }
+    }
+
     /// Recovery from this backup can stop there: it is consistent by then.
     pub(super) fn is_after(&self, backup: &BackupRecord) -> bool {
         match *self {

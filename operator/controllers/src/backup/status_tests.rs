@@ -68,6 +68,7 @@ fn a_backup_with_tablespaces_is_good_and_not_restorable_whatever_is_found_later(
         amcheck: "Passed".into(),
         statements: 0,
         took_ms: 1,
+        later_gap: None,
     };
     assert_eq!(shown(&build_status(&condemned, &Report::Verified(&found, now()), Some(1), now())), expected);
 }

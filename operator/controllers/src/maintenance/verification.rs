@@ -150,9 +150,12 @@ impl Task for VerificationTask {
         let judged = judge_run(self.last_run(), outcome);
         let (reason, message, finding) = match &judged {
             Ok(summary) => {
-                let message = format!(
+                let mut message = format!(
                     "{name} was restored and is good: {} files, WAL up to {}, pg_amcheck {}, {} statements",
                     summary.files, summary.replayed_lsn, summary.amcheck, summary.statements
+                );
+                message.extend(
+                    summary.later_gap.iter().map(|gap| format!(". It restores only up to the missing WAL file {gap}")),
                 );
                 let finding = Finding::Good { config: run.config.clone(), summary: (*summary).clone(), at };
                 (Reason::Verified, message, Some(finding))

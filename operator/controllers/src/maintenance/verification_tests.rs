@@ -71,6 +71,7 @@ fn summary() -> VerifySummary {
         amcheck: "Passed".to_owned(),
         statements: 1,
         took_ms: 62_000,
+        later_gap: None,
     }
 }
 

@@ -68,7 +68,35 @@ pub enum Bootstrap {
         /// Whose history recovery follows; None for the one that was being written at a target's time, or else the newest.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         timeline: Option<crate::postgres::timeline::TimelineId>,
+        /// Who may refuse the recovery for what the WAL holds.
+        #[serde(default, skip_serializing_if = "WalJudge::is_default")]
+        judge: WalJudge,
     },
+}
+
+/// Who may refuse a recovery for what the WAL holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum WalJudge {
+    /// pgherd's reader may, which saves the download and the replay.
+    #[default]
+    PgherdFirst,
+    /// Only PostgreSQL may, because the user has asked to let it try.
+    Postgres,
+}
+
+impl WalJudge {
+    /// The judge for this value of `letPostgresTry`.
+    #[must_use]
+    pub fn of_option(let_postgres_try: bool) -> Self {
+        if let_postgres_try { Self::Postgres } else { Self::PgherdFirst }
+    }
+
+    /// The default is left out of `instance.json`, so that the file of an existing cluster does not change.
+    #[must_use]
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// Where recovery stops.

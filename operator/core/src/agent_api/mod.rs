@@ -33,6 +33,7 @@ pub use archive::{
 };
 pub use config::{
     Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaLogin, ReplicaSourcePolicy, Timings,
+    WalJudge,
 };
 pub use content::{Defect, VolumeContent};
 pub use data_source::DataSource;

@@ -50,12 +50,13 @@ pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
         .into
         .clone()
         .unwrap_or_else(|| beside::name_copy(&change.name, goal.time.unwrap_or(now.timestamp()), &now));
-    let copy = beside::prepare(session, &cluster, &name, goal).await?;
+    let copy = beside::choose_judge(beside::prepare(session, &cluster, &name, goal).await?, call);
     if change.dry_run {
         return session.print_object(&copy);
     }
     session.api.require("create", CLUSTERS, "").await?;
-    if !terminal::can_ask() || change.yes || change.confirm.is_some() || call.into.is_some() {
+    let is_only_for_copy = call.into.is_some() || call.let_postgres_try;
+    if !terminal::can_ask() || change.yes || change.confirm.is_some() || is_only_for_copy {
         terminal::confirm(change, &format!("The new cluster {name} gets the data.")).await?;
         return beside::run(session, &change.name, &copy).await;
     }

@@ -106,7 +106,7 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
     args.location.warn_of("restore", &[Unused::Recipients]);
     let location = args.location.read()?;
     let places = args.places()?;
-    let question = args.recovery_target()?.map(|target| recovery::ask(target, args.target_timeline));
+    let question = args.recovery_target()?.map(|target| recovery::ask(target, args));
     let (outcome, plan) = build_runtime()?.block_on(async {
         let cancel = CancellationToken::new();
         cancel_on_signal(&cancel);

@@ -16,12 +16,12 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    agent_api::RecoveryTarget,
+    agent_api::{RecoveryTarget, WalJudge},
     backup::{cloud::Cloud, record::BackupLocation},
     postgres::{conf::render_recovery, quote::quote_conf_value, timeline::TimelineId},
 };
 
-use super::planned_end::EndCheck;
+use super::{RestoreArgs, planned_end::EndCheck};
 
 /// Name of the file in the data directory that `pgherd fetch-wal` reads.
 const LOCATION_FILE: &str = "pgherd-location.json";
@@ -31,9 +31,10 @@ const NO_INHERITED_SETTINGS: &str = "recovery_target = ''\nrecovery_target_lsn =
     recovery_target_time = ''\nrecovery_target_xid = ''\nrecovery_target_inclusive = 'on'\nrecovery_min_apply_delay = '0'\n";
 
 /// What the planner is asked. A restore by hand has a place for tablespaces.
-pub(super) fn ask(target: RecoveryTarget, timeline: Option<u32>) -> RecoveryQuestion {
+pub(super) fn ask(target: RecoveryTarget, args: &RestoreArgs) -> RecoveryQuestion {
     let question = RecoveryQuestion::new(target, jiff::Timestamp::now());
-    RecoveryQuestion { timeline: timeline.map(TimelineId), tablespaces: true, ..question }
+    let judge = WalJudge::of_option(args.let_postgres_try);
+    RecoveryQuestion { timeline: args.target_timeline.map(TimelineId), judge, tablespaces: true, ..question }
 }
 
 /// Makes the restored directory ready for its recovery, before it counts as complete.

@@ -65,7 +65,6 @@ pub fn describe_failure(error: &VerifyError) -> VerifyFailure {
         VerifyError::MissingWal(_) => (Reason::WalMissing.to_string(), Blame::Content),
         VerifyError::Wal { .. } => (Reason::WalDamaged.to_string(), Blame::Content),
         VerifyError::LaterWal(error) => match &**error {
-            ProofError::Missing { .. } => (Reason::WalMissing.to_string(), Blame::Content),
             ProofError::EndsEarly(_) | ProofError::History { .. } => (Reason::WalDamaged.to_string(), Blame::Content),
             _ => (Reason::ArchiveUnreadable.to_string(), Blame::Circumstances),
         },

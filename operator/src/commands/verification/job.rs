@@ -178,6 +178,7 @@ pub fn summarize(verified: &Verified, statements: usize) -> VerifySummary {
         },
         statements: statements as u64,
         took_ms: millis(took),
+        later_gap: verified.later_gap.clone(),
     }
 }
 

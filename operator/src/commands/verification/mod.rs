@@ -87,6 +87,8 @@ pub struct Verified {
     pub replayed: Lsn,
     /// What pg_amcheck said.
     pub amcheck: Amcheck,
+    /// The first segment that the archive lacks after the backup. The moments before it can be restored.
+    pub later_gap: Option<String>,
     /// Seconds that all of it took.
     pub seconds: f64,
 }
@@ -117,7 +119,7 @@ pub enum VerifyError {
         #[source]
         source: Box<WalError>,
     },
-    /// The backup is good, but no recovery from it reaches the end of the archive, or that is unknown.
+    /// The backup is good, but the WAL after it has a break, or can't be read.
     #[error("checking the WAL after the backup")]
     LaterWal(#[source] Box<ProofError>),
     /// The archive could not be read.
@@ -229,9 +231,17 @@ async fn verify_held(store: &ObjectStore, trial: &Trial, cancel: CancellationTok
         })
         .await?;
     let proven = cancel.run_until_cancelled(prove_later_wal(store, &trial.location.cluster, &restored.record)).await;
-    proven.ok_or(VerifyError::Cancelled)?.map_err(|error| VerifyError::LaterWal(Box::new(error)))?;
+    let later_gap = proven.ok_or(VerifyError::Cancelled)?.map_err(|error| VerifyError::LaterWal(Box::new(error)))?;
     let seconds = began.elapsed().as_secs_f64();
-    Ok(Verified { record: restored.record, files: restored.files, bytes: restored.bytes, replayed, amcheck, seconds })
+    Ok(Verified {
+        record: restored.record,
+        files: restored.files,
+        bytes: restored.bytes,
+        replayed,
+        amcheck,
+        later_gap,
+        seconds,
+    })
 }
 
 /// Restores, checks the files, starts PostgreSQL, does `work` with it, and stops it. `work` is told up to where WAL was replayed.

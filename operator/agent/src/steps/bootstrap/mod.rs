@@ -12,7 +12,7 @@ mod resume;
 use std::time::Duration;
 
 use pgherd_core::{
-    agent_api::{Bootstrap, DataSource, InitdbOptions, Phase, SourceReport},
+    agent_api::{Bootstrap, DataSource, InitdbOptions, Phase, SourceReport, WalJudge},
     backup::record::BackupLocation,
     cluster::register::{Register, RestoreOrder},
 };
@@ -70,8 +70,8 @@ pub async fn bootstrap(agent: &Agent, register: &Register, source: Bootstrap) ->
             agent.server.set_role(None);
             outcome?
         }
-        (None, Bootstrap::Recovery { from, target, timeline }) => {
-            recover::recover(agent, register, &from, target, timeline).await?
+        (None, Bootstrap::Recovery { from, target, timeline, judge }) => {
+            recover::recover(agent, register, &from, target, timeline, judge).await?
         }
     };
     report.differences.extend(describe_orphans(&agent.layout)?);
@@ -111,7 +111,12 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
     bootstrap(
         agent,
         register,
-        Bootstrap::Recovery { from, target: order.target.clone(), timeline: Some(order.timeline) },
+        Bootstrap::Recovery {
+            from,
+            target: order.target.clone(),
+            timeline: Some(order.timeline),
+            judge: WalJudge::default(),
+        },
     )
     .await
 }

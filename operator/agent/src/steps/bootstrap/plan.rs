@@ -63,6 +63,7 @@ impl Recovery<'_> {
         }
         let question = RecoveryQuestion {
             timeline: Some(course.followed),
+            judge: self.judge,
             suspected: self.agent.archive.early_ends.last(),
             ..RecoveryQuestion::new(course.stop, Timestamp::now())
         };
@@ -84,6 +85,7 @@ impl Recovery<'_> {
             timeline,
             room,
             may_lack_room: true,
+            judge: self.judge,
             suspected: agent.archive.early_ends.last(),
             ..RecoveryQuestion::new(self.target.clone(), Timestamp::now())
         };

@@ -4,7 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use pgherd_backup::{recovery_plan::ProvenRecovery, restore::BackupHold, store::ObjectStore};
 use pgherd_core::{
-    agent_api::{DataSource, Phase, RecoveryTarget, SourceReport},
+    agent_api::{DataSource, Phase, RecoveryTarget, SourceReport, WalJudge},
     backup::{
         record::BackupLocation,
         unfinished::{Intent, Sequel, Stage},
@@ -45,9 +45,10 @@ pub(super) async fn recover(
     from: &BackupLocation,
     target: RecoveryTarget,
     timeline: Option<TimelineId>,
+    judge: WalJudge,
 ) -> Result<SourceReport, StepError> {
     let kind = if register.restore_of_term().is_some() { RecoveryKind::InPlace } else { RecoveryKind::Copy };
-    let recovery = Recovery { agent, register, kind, from, target, timeline, cancel: CancellationToken::new() };
+    let recovery = Recovery { agent, register, kind, from, target, timeline, judge, cancel: CancellationToken::new() };
     if kind == RecoveryKind::Copy {
         return recovery.run_until(std::future::pending()).await;
     }
@@ -68,6 +69,7 @@ pub(super) struct Recovery<'a> {
     pub(super) from: &'a BackupLocation,
     pub(super) target: RecoveryTarget,
     pub(super) timeline: Option<TimelineId>,
+    pub(super) judge: WalJudge,
     pub(super) cancel: CancellationToken,
 }
 

@@ -12,7 +12,7 @@ use pgherd_backup::{
     wal::{OWNER_NAME, segment_name},
 };
 use pgherd_core::{
-    agent_api::{BackupVerdict, Bootstrap, RecoveryTarget, RestorableWindow},
+    agent_api::{BackupVerdict, Bootstrap, RecoveryTarget, RestorableWindow, WalJudge},
     backup::{
         chain::ParentChoice,
         record::{BackupLocation, StoreConfig},
@@ -295,7 +295,12 @@ impl<'a> Life<'a> {
         let copy = Site::start(
             self.stage,
             place,
-            Bootstrap::Recovery { from, target: target.clone(), timeline: self.name_timeline() },
+            Bootstrap::Recovery {
+                from,
+                target: target.clone(),
+                timeline: self.name_timeline(),
+                judge: WalJudge::default(),
+            },
             mutation,
         )
         .await;

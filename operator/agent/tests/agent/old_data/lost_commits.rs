@@ -18,7 +18,7 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    agent_api::{ArchiveStatus, Bootstrap, InstanceConfig, RecoveryTarget},
+    agent_api::{ArchiveStatus, Bootstrap, InstanceConfig, RecoveryTarget, WalJudge},
     backup::{
         record::{BackupLocation, ClusterLocation, StoreConfig},
         retention::RetentionPolicy,
@@ -70,8 +70,12 @@ async fn count_lost_rows(location: &ClusterLocation) -> i64 {
     cluster.stand_in(CLIENT);
     cluster.config.store = with_prefix(location, "copy");
     let from = BackupLocation { cluster: location.clone(), backup_id: String::new() };
-    cluster.config.bootstrap =
-        Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: Some(TimelineId(1)) };
+    cluster.config.bootstrap = Bootstrap::Recovery {
+        from,
+        target: RecoveryTarget::Latest,
+        timeline: Some(TimelineId(1)),
+        judge: WalJudge::default(),
+    };
     let copy = bring_up(&cluster, 1).await.pop().unwrap();
     let rows = copy.count_rows().await;
     copy.terminate().await;

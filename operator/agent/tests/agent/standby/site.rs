@@ -6,6 +6,7 @@ use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegi
 use pgherd_core::{
     agent_api::{
         Bootstrap, Demand, FollowerStatus, InstanceStatus, Phase, Reached, RecoveryTarget, StandbyConfig, Verdict,
+        WalJudge,
     },
     backup::record::{BackupLocation, ClusterLocation},
     cluster::{
@@ -65,7 +66,8 @@ impl Site {
     pub(super) fn follow(&mut self, primary: &Instance) {
         let cluster = ClusterLocation { system_id: String::new(), ..own_location(&primary.agent).unwrap() };
         let from = BackupLocation { cluster, backup_id: String::new() };
-        self.cluster.config.bootstrap = Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None };
+        self.cluster.config.bootstrap =
+            Bootstrap::Recovery { from, target: RecoveryTarget::Latest, timeline: None, judge: WalJudge::default() };
         self.cluster.config.standby = Some(StandbyConfig::default());
     }
 

@@ -36,6 +36,9 @@ pub struct VerifySummary {
     pub statements: u64,
     /// Milliseconds that it took.
     pub took_ms: u64,
+    /// The first segment that the archive lacks after the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub later_gap: Option<String>,
 }
 
 /// A dump that is stored.

@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use pgherd_core::{
-    agent_api::{Bootstrap, RecoveryTarget, paths},
+    agent_api::{Bootstrap, RecoveryTarget, WalJudge, paths},
     backup::{
         cloud::strip_scheme,
         record::{BackupLocation, ClusterLocation},
@@ -60,6 +60,10 @@ fn validate_recovery(
         return (live.unwrap_or(Bootstrap::Initdb), None);
     }
     let target = validate_target(recovery.target.as_ref(), &format!("{FIELD}.target"), problems);
+    let judge = WalJudge::of_option(recovery.let_postgres_try == Some(true));
+    if judge == WalJudge::Postgres && (recovery.from.archive.is_some() || cluster.is_standby()) {
+        problems.add(format!("{FIELD}.letPostgresTry"), "has no effect on from.archive or on a standby: remove it");
+    }
     if recovery.from.connection_secret_ref.is_some() {
         check_server(cluster, &recovery.from, problems);
         return (Bootstrap::Initdb, None);
@@ -74,7 +78,7 @@ fn validate_recovery(
     let resolved = match (&recovery.from.archive, &recovery.from.object_store) {
         (Some(key), Some(store)) => Some(resolve_archive(key, store, target, namespace, problems)),
         _ => resolve_source(recovery, namespace, references, problems)
-            .map(|(from, store)| (Bootstrap::Recovery { from, target, timeline }, store)),
+            .map(|(from, store)| (Bootstrap::Recovery { from, target, timeline, judge }, store)),
     };
     match resolved {
         Some((bootstrap, store)) => (bootstrap, Some(store)),

@@ -382,6 +382,22 @@ fn a_recovery_target_is_exactly_one() {
     }
 }
 
+#[test]
+fn postgres_tries_only_on_request_and_only_for_a_copy() {
+    let judge = |more: &str| {
+        let spec = RECOVERY.replace("{backupRef: {name: b1}}", &format!("{{backupRef: {{name: b1}}}}, {more}"));
+        let valid = validate_cluster(&cluster(&spec), &references(true), &images())?;
+        let Bootstrap::Recovery { judge, .. } = valid.bootstrap else { panic!("no recovery") };
+        Ok::<_, InvalidSpec>(judge == pgherd_core::agent_api::WalJudge::Postgres)
+    };
+    assert_eq!(
+        ["timeline: 1", "letPostgresTry: false", "letPostgresTry: true"].map(judge),
+        [false, false, true].map(Ok)
+    );
+    let problems = judge("letPostgresTry: true, target: {standby: {}}").unwrap_err().problems;
+    assert!(problems.iter().any(|problem| problem.field == "spec.bootstrap.recovery.letPostgresTry"), "{problems:?}");
+}
+
 fn of_version(spec: &str, data: &str) -> Result<ValidatedCluster, InvalidSpec> {
     let mut cluster = cluster(spec);
     let (version, system_id) = (Some(data.to_owned()), Some("7".to_owned()));

@@ -17,6 +17,7 @@ pub(crate) use self::scratch::use_scratch_class;
 use super::describe_result;
 use crate::{
     api::{CLAIMS, CLUSTERS, PGHERD},
+    cli::Restore,
     error::{Error, Result},
     json::Fields,
     request::Goal,
@@ -62,6 +63,14 @@ pub(crate) async fn prepare(session: &Session, source: &Value, name: &str, goal:
         }
     }
     Ok(copy)
+}
+
+/// Adds `--let-postgres-try` to the manifest of a copy.
+pub(super) fn choose_judge(mut copy: Value, call: &Restore) -> Value {
+    if call.let_postgres_try {
+        copy["spec"]["bootstrap"]["recovery"]["letPostgresTry"] = json!(true);
+    }
+    copy
 }
 
 fn build_copy(source: &Value, name: &str, goal: Goal) -> Result<Value> {
@@ -190,6 +199,20 @@ mod tests {
             expected
         );
         assert_eq!(name_copy(&"a".repeat(40), now().timestamp(), &now()), "a".repeat(35) + "-0300");
+    }
+
+    #[test]
+    fn postgres_tries_only_on_request_and_never_in_place() {
+        use clap::{Args, Command, FromArgMatches};
+        let choose = |flags: &[&str]| {
+            let words = [&["restore", "old", "--to", "latest"], flags].concat();
+            let call = Restore::from_arg_matches(
+                &Restore::augment_args(Command::new("restore")).try_get_matches_from(words).ok()?,
+            );
+            Some(choose_judge(json!({}), &call.unwrap()).at("spec.bootstrap.recovery.letPostgresTry").clone())
+        };
+        assert_eq!([choose(&[]), choose(&["--let-postgres-try"])], [Some(Value::Null), Some(json!(true))]);
+        assert_eq!(choose(&["--let-postgres-try", "--in-place"]), None);
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::beside::find_old_claims;
+use super::beside::{choose_judge, find_old_claims};
 use crate::{
     api::{BACKUPS, CLAIMS, PGHERD},
     cli::Restore,
@@ -34,7 +34,7 @@ pub(super) async fn explain(session: &Session, call: &Restore, goal: Goal, why: 
     let Some(manifest) = usable.first().and_then(|newest| build_manifest(newest, &copy, goal)) else {
         return Error::NotFound(text);
     };
-    if let Err(error) = session.print_object(&manifest) {
+    if let Err(error) = session.print_object(&choose_judge(manifest, call)) {
         return error;
     }
     let names: Vec<&str> = usable.iter().take(NAMED).map(|backup| backup.name()).collect();

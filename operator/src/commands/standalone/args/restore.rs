@@ -18,6 +18,7 @@ use super::LocationArgs;
 
 /// Flags of `pgherd restore`.
 #[derive(Clone, Debug, Args)]
+#[allow(clippy::struct_excessive_bools, reason = "each one is a flag of the command")]
 pub struct RestoreArgs {
     #[command(flatten)]
     pub location: LocationArgs,
@@ -55,6 +56,10 @@ pub struct RestoreArgs {
     /// Follow the history of this timeline. By default that is the timeline that was being written at --target-time, or else the newest.
     #[arg(long, value_name = "NUMBER", requires = "until", value_parser = parse_timeline)]
     pub target_timeline: Option<u32>,
+    /// Restore even if pgherd finds a break in the WAL, or does not find the target there. PostgreSQL still opens only if it reaches
+    /// the target.
+    #[arg(long, requires = "until")]
+    pub let_postgres_try: bool,
 }
 
 fn parse_parallelism(text: &str) -> Result<u32, String> {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use pgherd_backup::{catalog::ClusterFolder, store::LONG_RETRY_BUDGET};
 use pgherd_core::{
-    agent_api::{Phase, SourceReport},
+    agent_api::{Phase, SourceReport, WalJudge},
     backup::resume::Obstacle,
     cluster::register::Register,
 };
@@ -78,6 +78,7 @@ async fn restore(
         from: &estate.plan.location,
         target: estate.plan.stop(),
         timeline: Some(estate.plan.followed),
+        judge: WalJudge::default(),
         cancel: CancellationToken::new(),
     };
     recovery.run_until(async { stall(agent, knock.await_refusal().await) }).await
