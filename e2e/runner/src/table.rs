@@ -131,6 +131,11 @@ fn with_servers() -> Vec<Part> {
         other_store("google", 15, "store.sh google"),
         served("postgres-16", &[Release], 30, SERVERS, &with_16).with("conda-postgres.sh 16"),
         served("postgres-18", &[Release], 3, ("--lib --test agent", Included), with_18).with("conda-postgres.sh 18"),
+        wal_of_version("wal-15", "version.sh 15"),
+        wal_of_version("wal-16", "version.sh 16"),
+        wal_of_version("wal-17", "version.sh 17"),
+        wal_of_version("wal-18", "version.sh 18"),
+        wal_of_version("wal-19", "version.sh 19"),
     ]
 }
 
@@ -242,6 +247,12 @@ fn other_store(name: &'static str, cost: u64, wrapper: &'static str) -> Part {
         - test(/^memory::/) - test(/^losses::a_million_/)"
     );
     served(name, &[Release], cost, ALL_OF_BACKUPS, &filter).with(wrapper)
+}
+
+/// Compares pgherd's readers with the headers of one version of PostgreSQL, and with the WAL that it writes.
+fn wal_of_version(name: &'static str, wrapper: &'static str) -> Part {
+    let filter = "binary(=streams) & test(/^(headers|crashes|noted_breaks)::/)";
+    served(name, &[Release], 1, ALL_OF_BACKUPS, filter).with(wrapper)
 }
 
 fn simulation(

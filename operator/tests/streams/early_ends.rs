@@ -23,10 +23,16 @@ async fn create_source() -> (Site, Postgres) {
 }
 
 /// Runs the recovery, which must fail. Returns PostgreSQL's log.
-fn fail_to_recover(site: &Site, name: &str) -> String {
+pub(crate) fn fail_to_recover(site: &Site, name: &str) -> String {
     let data = site.dir.path().join(name);
     hand_over(&data);
-    let output = program("postgres").args(["--single", "-D"]).arg(&data).arg("postgres").output().unwrap();
+    // PostgreSQL 19 can't be a hot standby in single-user mode.
+    let output = program("postgres")
+        .args(["--single", "-c", "hot_standby=off", "-D"])
+        .arg(&data)
+        .arg("postgres")
+        .output()
+        .unwrap();
     let log = String::from_utf8(output.stderr).unwrap();
     assert!(!output.status.success() && data.join("recovery.signal").exists(), "it has opened: {log}");
     log
