@@ -1258,6 +1258,12 @@ spec:
                         x-kubernetes-validations:
                         - message: keepFor must be a whole number with m or h, from 10m to 24h
                           rule: self.matches('^[1-9][0-9]{0,3}[mh]$') && duration(self) >= duration('10m') && duration(self) <= duration('24h')
+                      letPostgresTry:
+                        description: |-
+                          If true, PostgreSQL tries the recovery even if pgherd finds a break in the WAL, or does not find the target there. The cluster
+                          still opens only if the recovery reaches its target, or the end of the archive. Default: false.
+                        nullable: true
+                        type: boolean
                       target:
                         description: 'Where to stop. Default: at the end of the archive.'
                         nullable: true
@@ -1353,6 +1359,8 @@ spec:
                       rule: '!(has(self.target) && has(self.target.standby)) || !(has(self.timeline) || has(self.keepFor))'
                     - message: 'from.connectionSecretRef needs target.standby: the cluster follows that server until you promote it'
                       rule: '!has(self.from.connectionSecretRef) || (has(self.target) && has(self.target.standby))'
+                    - message: 'letPostgresTry has no effect on from.archive or on a standby: remove it'
+                      rule: '!(has(self.letPostgresTry) && self.letPostgresTry) || !(has(self.from.archive) || (has(self.target) && has(self.target.standby)))'
                 type: object
                 x-kubernetes-validations:
                 - message: 'give only one of initdb and recovery: restored data keeps the encoding, locale and size of WAL files that it has'
@@ -1975,7 +1983,7 @@ spec:
                       x-kubernetes-int-or-string: true
                     description: |-
                       PgBouncer's settings, such as `default_pool_size`. You can't change its addresses, its authentication or its
-                      target.
+                      target. The status names a setting that PgBouncer refuses, and the pods keep its last accepted value.
                     maxProperties: 100
                     nullable: true
                     type: object
@@ -1984,7 +1992,7 @@ spec:
                       rule: self.all(name, name.matches('^[a-z0-9_]+$'))
                   resetAfterTransaction:
                     description: |-
-                      In mode `Transaction`: whether the session is reset before the next client gets it. With `false` the pooler is about twice as fast,
+                      In mode `Transaction`: whether the session is reset before the next client gets it. With `false` short transactions are faster,
                       but a client can see the settings, the role and the temporary tables of another client of the same role and database. Default: true.
                     nullable: true
                     type: boolean
@@ -2420,7 +2428,7 @@ spec:
                       x-kubernetes-int-or-string: true
                     description: |-
                       PgBouncer's settings, such as `default_pool_size`. You can't change its addresses, its authentication or its
-                      target.
+                      target. The status names a setting that PgBouncer refuses, and the pods keep its last accepted value.
                     maxProperties: 100
                     nullable: true
                     type: object
@@ -2429,7 +2437,7 @@ spec:
                       rule: self.all(name, name.matches('^[a-z0-9_]+$'))
                   resetAfterTransaction:
                     description: |-
-                      In mode `Transaction`: whether the session is reset before the next client gets it. With `false` the pooler is about twice as fast,
+                      In mode `Transaction`: whether the session is reset before the next client gets it. With `false` short transactions are faster,
                       but a client can see the settings, the role and the temporary tables of another client of the same role and database. Default: true.
                     nullable: true
                     type: boolean
@@ -2856,6 +2864,31 @@ spec:
                       description: Whether the role may open replication connections, as tools for change data capture do.
                       nullable: true
                       type: boolean
+                    secret:
+                      description: |-
+                        Where the role's connection Secrets lead, and which further keys they have. With this field they also get the key
+                        `direct-uri`, which never leads through a pooler.
+                      nullable: true
+                      properties:
+                        extraKeys:
+                          additionalProperties:
+                            type: string
+                          description: |-
+                            Further keys, such as `DATABASE_URL: "{uri}&connect_timeout=5"`. A placeholder names another key of the Secret.
+                            `{username-escaped}`, `{password-escaped}` and `{dbname-escaped}` are escaped for a URI, and `{{` is a literal brace.
+                          maxProperties: 50
+                          nullable: true
+                          type: object
+                        via:
+                          description: |-
+                            Where the keys of a connection Secret lead. `Primary`: to the instances. `Pooler`: to `spec.pooler`, and the keys for readers to
+                            `spec.replicaPooler`, as soon as that pooler is ready. Default: `Primary`.
+                          enum:
+                          - Primary
+                          - Pooler
+                          nullable: true
+                          type: string
+                      type: object
                     superuser:
                       description: Whether it is a superuser.
                       nullable: true
@@ -2876,6 +2909,10 @@ spec:
                     rule: '!self.name.startsWith(''pg_'') && self.name != ''pgherd_replication'' && self.name != ''public'' && self.name != ''none'''
                   - message: 'the role postgres needs passwordSecretRef: with it the superuser may log in over TLS'
                     rule: self.name != 'postgres' || has(self.passwordSecretRef)
+                  - message: 'secret needs a role that can log in: remove secret, or login: false'
+                    rule: '!has(self.secret) || !has(self.login) || self.login'
+                  - message: 'the pooler admits no superuser and no role with replication: remove secret.via'
+                    rule: '!has(self.secret) || !has(self.secret.via) || self.secret.via != ''Pooler'' || !(self.name == ''postgres'' || (has(self.superuser) && self.superuser) || (has(self.replication) && self.replication))'
                 maxItems: 200
                 nullable: true
                 type: array

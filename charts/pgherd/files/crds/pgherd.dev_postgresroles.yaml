@@ -240,6 +240,31 @@ spec:
                 required:
                 - name
                 type: object
+              secret:
+                description: |-
+                  Where the role's connection Secrets lead, and which further keys they have. With this field they also get the key
+                  `direct-uri`, which never leads through a pooler.
+                nullable: true
+                properties:
+                  extraKeys:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      Further keys, such as `DATABASE_URL: "{uri}&connect_timeout=5"`. A placeholder names another key of the Secret.
+                      `{username-escaped}`, `{password-escaped}` and `{dbname-escaped}` are escaped for a URI, and `{{` is a literal brace.
+                    maxProperties: 50
+                    nullable: true
+                    type: object
+                  via:
+                    description: |-
+                      Where the keys of a connection Secret lead. `Primary`: to the instances. `Pooler`: to `spec.pooler`, and the keys for readers to
+                      `spec.replicaPooler`, as soon as that pooler is ready. Default: `Primary`.
+                    enum:
+                    - Primary
+                    - Pooler
+                    nullable: true
+                    type: string
+                type: object
               validUntil:
                 description: When the password expires, in RFC 3339, or `infinity` for never.
                 maxLength: 64
@@ -254,6 +279,8 @@ spec:
             x-kubernetes-validations:
             - message: 'clusterRef and name cannot be changed: make another PostgresRole'
               rule: self.clusterRef == oldSelf.clusterRef && has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)
+            - message: 'secret needs a role that can log in: remove secret, or login: false'
+              rule: '!has(self.secret) || !has(self.login) || self.login'
           status:
             default:
               observedGeneration: -1
