@@ -89,7 +89,6 @@ async fn withdraw(context: &Context, cluster: &PostgresCluster, pod: &Pod) {
             error_chain(&error)
         ),
     };
-    tracing::warn!(namespace, pod = name, note, "a pooler is unreachable");
     context.recorder.publish(&cluster.object_ref(&()), EventType::Warning, REASON, "Route", &note);
 }
 

@@ -134,6 +134,19 @@ fn a_pgbouncer_with_the_known_flaw_is_named_only_in_mode_transaction_and_the_clu
 }
 
 #[test]
+fn a_full_pool_is_a_hint_that_outlasts_a_restart_of_the_operator() {
+    let mut round = Round::new("{instances: 3, storage: {size: 10Gi}, pooler: {}}", settled(at(1), "1", 0));
+    let pool = pgherd_core::agent_api::PoolName { database: "wiki".to_owned(), role: "app".to_owned() };
+    for (full_pools, is_named) in [(None, false), (Some([pool].into()), true), (None, true), (Some([].into()), false)] {
+        *round.pooler() = ObservedPooler { serves: true, full_pools, ..ObservedPooler::default() };
+        round.next();
+        let status = round.next();
+        let named = status.condition("PoolsHaveRoom").map(|it| it.message.contains("role app in database wiki"));
+        assert_eq!((named, value(&status, "Ready").0, &status.attention), (is_named.then_some(true), "True", &None));
+    }
+}
+
+#[test]
 fn alt_names_beside_a_given_certificate_are_reported_as_ignored() {
     for (tls, attention) in [("", None), (", secretRef: {name: own}", Some("AltNamesIgnored"))] {
         let spec = format!("{{instances: 3, storage: {{size: 10Gi}}, tls: {{altNames: [db.example.org]{tls}}}}}");
