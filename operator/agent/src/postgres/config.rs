@@ -24,7 +24,7 @@ use pgherd_core::{
 use self::started::Started;
 use super::{
     conninfo::render_receiver_conninfo,
-    log_json,
+    log::JSON_PREFIX,
     slot_files::observe_slots,
     stray::postmaster,
     upstream::Upstream,
@@ -171,7 +171,7 @@ fn build_conf_input(
         }
     };
     let mut fitted = started.fit(config, segment_bytes);
-    fitted.extend(config.logs_json.then(|| ("log_line_prefix".to_owned(), log_json::PREFIX.to_owned())));
+    fitted.extend(config.logs_json.then(|| ("log_line_prefix".to_owned(), JSON_PREFIX.to_owned())));
     Ok(ConfInput {
         cluster: config.cluster.clone(),
         socket_dir: layout.socket_dir.display().to_string(),

@@ -28,9 +28,9 @@ pub(crate) fn render_reset(discards_all: bool, major_version: Option<u32>, usual
     format!("{CLOSE_ON_ERROR} {path} {AFTER_TRANSACTION} {rest} COMMIT")
 }
 
-/// Whether this line of PostgreSQL's log names a reset that has closed its connection because of the `search_path`.
-pub(crate) fn is_closing_reset(line: &str) -> bool {
-    line.contains("STATEMENT:  ") && line.contains(CLOSE_ON_OTHER_PATH)
+/// Whether this statement is a reset that closes its connection because of the `search_path`.
+pub(crate) fn is_closing_reset(statement: &str) -> bool {
+    statement.starts_with(CLOSE_ON_ERROR) && statement.contains(CLOSE_ON_OTHER_PATH)
 }
 
 #[cfg(test)]

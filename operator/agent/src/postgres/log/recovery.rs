@@ -2,6 +2,10 @@
 
 use pgherd_core::postgres::lsn::Lsn;
 
+use super::{
+    record::{Label, Record},
+    repeats::WAITING,
+};
 use crate::base::clock::Boottime;
 
 /// What was logged since the server's start.
@@ -20,17 +24,17 @@ pub struct RecoveryLog {
 }
 
 impl RecoveryLog {
-    pub(super) fn note_line(&mut self, line: &str) {
-        if let Some((_, rest)) = line.split_once("CONTEXT:  WAL redo at ") {
+    pub(super) fn note(&mut self, record: &Record) {
+        let is_of_server = record.first.label().is_some_and(|severity| record.server_message(severity).is_some());
+        if let Some(rest) = record.text(Label::Context).filter(|_| is_of_server).as_deref().and_then(find_redo) {
             self.failed_record = parse_position(rest);
         }
-        let Some((_, message)) = line.split_once("LOG:  ") else { return };
-        // log_error_verbosity = verbose puts the SQLSTATE before the text.
-        let behind = |words: &str| message.trim_start_matches("00000: ").strip_prefix(words);
+        let Some(message) = record.server_message(Label::Log) else { return };
+        let behind = |words: &str| message.strip_prefix(words);
         let begins = |words: &str| behind(words).is_some();
         if begins("consistent recovery state reached at ") {
             self.consistent_at.get_or_insert_with(Boottime::now);
-        } else if let Some(rest) = behind("waiting for WAL to become available at ") {
+        } else if let Some(rest) = behind(WAITING) {
             // The line names the end of what is to be read, which may be the end of the segment.
             self.note_ran_out(parse_position(rest).map(|end| Lsn(end.0.saturating_sub(1))));
             (self.pauses, self.is_streaming) = (self.pauses + 1, false);
@@ -50,21 +54,26 @@ impl RecoveryLog {
     }
 }
 
+/// A context has one line for each level, with the innermost first.
+fn find_redo(context: &str) -> Option<&str> {
+    context.lines().find_map(|line| line.strip_prefix("WAL redo at "))
+}
+
 fn parse_position(text: &str) -> Option<Lsn> {
     text.split_whitespace().next()?.parse().ok()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::parser::parse_all, *};
 
     #[test]
     fn a_pause_ends_the_streaming_and_a_statement_that_quotes_its_words_does_not() {
         let mut log = RecoveryLog::default();
-        log.note_line("[7] LOG:  00000: started streaming WAL from primary at 0/3000000 on timeline 1");
-        log.note_line("[8] LOG:  statement: SELECT 'waiting for WAL to become available at 0/1'");
+        log.note(&parse_all("[7] LOG:  00000: started streaming WAL from primary at 0/3000000 on timeline 1")[0]);
+        log.note(&parse_all("[8] LOG:  statement: SELECT 'waiting for WAL to become available at 0/1'")[0]);
         assert_eq!((log.pauses, log.is_streaming), (0, true));
-        log.note_line("[6] LOG:  waiting for WAL to become available at 0/3000078");
+        log.note(&parse_all("[6] LOG:  waiting for WAL to become available at 0/3000078")[0]);
         assert_eq!((log.pauses, log.is_streaming), (1, false));
         assert_eq!(log.ran_out.map(|(_, position)| position), Some(Lsn(0x300_0077)));
     }

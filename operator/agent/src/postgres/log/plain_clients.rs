@@ -7,8 +7,7 @@ use std::{collections::VecDeque, time::Duration};
 
 use pgherd_core::agent_api::{PlainRefusals, REPLICATION_ROLE};
 
-use super::sql::SUPERUSER;
-use crate::base::clock::Boottime;
+use crate::{base::clock::Boottime, postgres::sql::SUPERUSER};
 
 /// A client's second attempt follows its first within this time.
 const RETRIES_WITHIN: Duration = Duration::from_secs(10);
@@ -52,7 +51,8 @@ fn find_user(message: &str) -> Option<&str> {
 /// `pg_hba.conf rejects connection for host "10.0.0.7", user "app", database "app", no encryption`. The superuser and replicas need TLS in
 /// any case.
 fn find_plain_client(message: &str) -> Option<String> {
-    let (_, client) = message.strip_suffix(", no encryption")?.split_once(" for host ")?;
+    let is_refusal = ["pg_hba.conf rejects ", "no pg_hba.conf entry "].iter().any(|words| message.starts_with(words));
+    let (_, client) = message.strip_suffix(", no encryption").filter(|_| is_refusal)?.split_once(" for host ")?;
     let is_own = matches!(find_user(message), Some(SUPERUSER | REPLICATION_ROLE));
     (!is_own && !message.contains("replication connection")).then(|| format!("host {client}"))
 }

@@ -1,5 +1,4 @@
-//! Lines of PostgreSQL's log that give [`crate::observe::health`] a reason to look. A client can write any text into the log, so a line alone proves
-//! nothing: it only starts a check.
+//! Records of PostgreSQL's log that give [`crate::observe::health`] or a pooler a reason to look. Most of them only start a check.
 
 use std::{
     sync::{Mutex, MutexGuard, PoisonError},
@@ -9,6 +8,7 @@ use std::{
 use pgherd_core::agent_api::{METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
 use tokio::sync::Notify;
 
+use super::record::{Label, Record};
 use crate::{base::clock::Boottime, postgres::pooler_reset::is_closing_reset};
 
 /// After one of its processes was killed, the server ends within this time.
@@ -35,33 +35,44 @@ pub struct Clues {
 }
 
 impl Clues {
-    pub(super) fn note_line(&self, line: &str) {
-        if ["page verification failed", "invalid page in block", "checksum verification fail"]
-            .iter()
-            .any(|words| line.contains(words))
-        {
+    pub(super) fn note(&self, record: &Record) {
+        let Some(severity) = record.first.label() else { return };
+        let Some(message) = record.own_message(severity) else { return };
+        let has = |words: &[&str]| words.iter().any(|words| message.contains(words));
+        if has(&["page verification failed", "invalid page in block", "checksum verification fail"]) {
             self.damaged_page.notify_one();
         }
-        // The user of `log_line_prefix` may be missing, but the statement of a failed lookup names the poolers' schema.
-        let is_error = ["ERROR:  ", "FATAL:  ", "STATEMENT:  "].iter().any(|severity| line.contains(severity));
-        let clues = [POOLER_ROLE, REPLICATION_ROLE, METRICS_ROLE, "database \"postgres\" does not exist"];
-        if is_error && clues.iter().any(|clue| line.contains(clue)) {
-            self.own_role_error.notify_one();
-        }
-        if is_error && line.contains("database \"") && line.contains("does not exist") {
-            self.missing_database.notify_one();
-        }
-        if line.contains("to avoid wraparound data loss") || line.contains("must be vacuumed within") {
+        if has(&["to avoid wraparound data loss", "must be vacuumed within"]) {
             self.wraparound.notify_one();
         }
-        if is_closing_reset(line) {
+        match severity {
+            Label::Error | Label::Fatal => self.note_error(record, &message),
+            Label::Log => {
+                if let Some(process) = record.server_message(severity).as_deref().and_then(find_killed_process) {
+                    *self.killed() = Some((process.to_owned(), Boottime::now()));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn note_error(&self, record: &Record, message: &str) {
+        let statement = record.text(Label::Statement).unwrap_or_default();
+        let prefix = String::from_utf8_lossy(record.first.prefix());
+        // The user of `log_line_prefix` may be missing, but the statement of a failed lookup names the poolers' schema.
+        let texts = [&*prefix, message, &statement];
+        let clues = [POOLER_ROLE, REPLICATION_ROLE, METRICS_ROLE, "database \"postgres\" does not exist"];
+        if texts.iter().any(|text| clues.iter().any(|clue| text.contains(clue))) {
+            self.own_role_error.notify_one();
+        }
+        if message.starts_with("database \"") && message.contains("does not exist") {
+            self.missing_database.notify_one();
+        }
+        if message.starts_with("terminating connection") && is_closing_reset(&statement) {
             self.closing_reset.notify_one();
         }
-        if line.contains("ERROR:  ") && line.contains("cached plan must not change result type") {
+        if message.starts_with("cached plan must not change result type") {
             *self.stale_plan_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Boottime::now());
-        }
-        if let Some(process) = find_killed_process(line) {
-            *self.killed() = Some((process.to_owned(), Boottime::now()));
         }
     }
 
@@ -92,26 +103,27 @@ impl Clues {
     }
 }
 
-/// The postmaster's words (`LogChildExit`). The next line has the process's query, which may contain secrets and is not kept.
-fn find_killed_process(line: &str) -> Option<&str> {
-    let (_, message) = line.split_once("LOG:  ")?;
-    let (process, _) = message.split_once(" was terminated by signal 9")?;
-    // log_error_verbosity = verbose puts the SQLSTATE before the text.
-    Some(process.trim_start_matches("00000: ")).filter(|process| process.contains(" (PID "))
+/// The postmaster's words (`LogChildExit`). The detail has the process's query, which may contain secrets and is not kept.
+fn find_killed_process(message: &str) -> Option<&str> {
+    Some(message.split_once(" was terminated by signal 9")?.0).filter(|process| process.contains(" (PID "))
 }
 
 #[cfg(test)]
 mod tests {
     use futures::FutureExt;
 
-    use super::*;
+    use super::{super::parser::parse_all, *};
 
     #[test]
     fn a_kill_counts_only_once_the_server_has_ended() {
         let clues = Clues::default();
-        clues.note_line("2026-11-24 03:00 GMT [1] LOG:  server process (PID 17) was terminated by signal 6: Aborted");
+        clues.note(
+            &parse_all("2026-11-24 03:00 GMT [1] LOG:  server process (PID 17) was terminated by signal 6: Aborted")[0],
+        );
         clues.note_end();
-        clues.note_line("2026-11-24 03:00 GMT [1] LOG:  server process (PID 18) was terminated by signal 9: Killed");
+        clues.note(
+            &parse_all("2026-11-24 03:00 GMT [1] LOG:  server process (PID 18) was terminated by signal 9: Killed")[0],
+        );
         assert_eq!(clues.await_kill().now_or_never(), None);
         clues.note_end();
         assert_eq!(clues.await_kill().now_or_never().as_deref(), Some("server process (PID 18)"));
