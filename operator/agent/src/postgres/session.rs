@@ -11,7 +11,7 @@ use tokio::{
 use tokio_postgres::Statement;
 
 use super::{
-    buffer_function::ensure_buffer_function,
+    buffer_function::keep_buffer_function,
     clients::end_clients,
     commit_wait::CommitWait,
     error::PostgresError,
@@ -124,10 +124,8 @@ impl LocalSession for OwnSession {
         if wanted.pooler {
             made = made.and(ensure_pooler(&self.session).await);
         }
-        if wanted.warming
-            && let Err(error) = ensure_buffer_function(&self.session).await
-        {
-            tracing::info!(%error, "cache warming can't list the buffers, which affects only the speed of queries");
+        if let Err(error) = keep_buffer_function(&self.session, wanted.warming).await {
+            tracing::info!(%error, "failed to create or drop the function for cache warming, which affects only the speed of queries");
         }
         Ok(made?)
     }

@@ -8,9 +8,11 @@ use pgherd_core::{
     agent_api::{InstanceConfig, Warming},
     postgres::buffered_pages::HEADER,
 };
+use pgherd_test_kit::{Polled, wait_found};
 
 use crate::support::{
     Cluster, Instance,
+    electing::wait_primary,
     takeover::{bring_up, claim, first_register, seal_all, session, streams, wait_for, wait_write, written},
 };
 
@@ -142,4 +144,35 @@ async fn restart_with_list(cluster: &mut Cluster, replica: Instance, list: &[u8]
     let replica = cluster.start("c-1", "uid-1");
     wait_for(&replica, "streaming", streams).await;
     replica
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn warming_leaves_nothing_in_a_dump_and_nothing_at_all_when_it_is_off() {
+    let cluster = Cluster::alone();
+    let primary = bring_up(&cluster, 1).await.remove(0);
+    wait_for_schemas(&primary, "pg_pgherd").await;
+    // That is what 0.10.0 has left.
+    let former = "CREATE SCHEMA pgherd_warming; CREATE FUNCTION pgherd_warming.list_buffers() RETURNS SETOF record \
+        AS '$libdir/pg_buffercache', 'pg_buffercache_pages' LANGUAGE c";
+    session(&primary, "postgres").await.execute(former).await.unwrap();
+    primary.terminate().await;
+    let primary = cluster.start("c-0", "next");
+    wait_primary(&cluster, &[&primary]).await.unwrap();
+    wait_for_schemas(&primary, "pg_pgherd").await;
+    let dump = primary.clients()("pg_dump").arg("postgres").output().unwrap();
+    let text = String::from_utf8(dump.stdout).unwrap();
+    assert!(dump.status.success() && !text.contains("CREATE "), "{text}");
+
+    primary.config.send_replace(Arc::new(InstanceConfig { skips_warming: true, ..cluster.config.clone() }));
+    wait_for_schemas(&primary, "").await;
+    primary.terminate().await;
+}
+
+async fn wait_for_schemas(primary: &Instance, wanted: &str) {
+    let list = "SELECT coalesce(string_agg(nspname, ' '), '') FROM pg_namespace WHERE nspname IN ('pg_pgherd', 'pgherd_warming')";
+    wait_found("other schemas", async || {
+        let found: String = session(primary, "postgres").await.query(list, &[]).await.unwrap()[0].get(0);
+        Polled::done_if(found == wanted, || found.clone())
+    })
+    .await;
 }
