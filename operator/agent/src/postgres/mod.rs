@@ -49,3 +49,4 @@ mod upstream_session;
 pub(crate) mod verifier;
 pub(crate) mod views;
 mod wal_limits;
+mod work_memory;

@@ -14,7 +14,7 @@ use tokio_postgres::{
     types::ToSql,
 };
 
-use super::{own_backends::OwnBackend, stray};
+use super::{own_backends::OwnBackend, stray, work_memory::observe_work_mem};
 use crate::{base::layout::Layout, volume::folders::surely_exists};
 
 /// Classes of SQLSTATE that pass: insufficient resources, and operator intervention, to which "the database system is starting up"
@@ -133,7 +133,7 @@ impl Drop for Session {
 impl Session {
     /// With this instance's own server, as [`Self::connect`].
     pub async fn connect_own(layout: &Layout, database: &str, time_limit: Duration) -> Result<Self, SqlError> {
-        Self::connect_own_with(layout, database, &[], time_limit).await
+        Self::connect_own_with(layout, database, &[("work_mem", &observe_work_mem(&layout.pgdata))], time_limit).await
     }
 
     /// The same with more settings.

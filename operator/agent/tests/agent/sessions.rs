@@ -6,6 +6,7 @@ use pgherd_agent::{
     lease::store::MemoryRegister, postgres::sql::Session, process::run::wait_for_phase, state::agent::Agent,
 };
 use pgherd_core::agent_api::Phase;
+use pgherd_test_kit::{Polled, wait_found};
 
 use crate::support::{
     Cluster, Instance,
@@ -86,4 +87,28 @@ async fn a_replica_comes_back_to_a_primary_that_is_full_of_clients() {
     assert!(clients.iter().all(|client| !client.is_closed()));
     second.terminate().await;
     first.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_statements_of_idle_sessions_cause_no_temporary_files() {
+    let mut cluster = Cluster::alone();
+    cluster.config.parameters.insert("track_activity_query_size".to_owned(), "256kB".to_owned());
+    let primary = bring_up(&cluster, 1).await.remove(0);
+    let (mut idle, statement) = (Vec::new(), format!("SELECT '{}'", "x".repeat(250_000)));
+    for _ in 0..20 {
+        let client = session(&primary, "app").await;
+        client.execute(&statement).await.unwrap();
+        idle.push(client);
+    }
+    wait_found("no sample", async || {
+        let sample = primary.agent.server.sample_now().await;
+        Polled::done_if(sample.is_ok(), || format!("{:?}", sample.as_ref().err()))
+    })
+    .await;
+    // A session reports its figures at the latest when it ends.
+    let end = "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_get_backend_idset() id, pg_stat_get_backend_pid(id) pid \
+        WHERE pid <> pg_backend_pid() AND pg_stat_get_backend_dbid(id) > 0";
+    primary.psql("app", end).await;
+    assert_eq!(primary.psql("app", "SELECT sum(temp_files) FROM pg_stat_database").await, "0");
+    primary.terminate().await;
 }

@@ -22,6 +22,7 @@ use crate::{
         roles::WantedRoles,
         session::OwnSession,
         sql::{Session, SqlError},
+        work_memory::observe_work_mem,
     },
     volume::folders::may_exist,
 };
@@ -29,8 +30,8 @@ use crate::{
 /// How often a promotion checks whether the lockout has ended.
 const POLL: Duration = Duration::from_millis(20);
 /// Whatever the user has tuned, a sample needs no temporary file, no compiler and no worker.
-const SETTINGS: [(&str, &str); 4] =
-    [("work_mem", "4MB"), ("temp_file_limit", "-1"), ("jit", "off"), ("max_parallel_workers_per_gather", "0")];
+const SETTINGS: [(&str, &str); 3] =
+    [("temp_file_limit", "-1"), ("jit", "off"), ("max_parallel_workers_per_gather", "0")];
 
 pub(in crate::postgres) struct FallbackSession {
     watch: Arc<LockoutWatch>,
@@ -105,7 +106,9 @@ impl FallbackSession {
 
     async fn connect(&self, database: &str) -> Result<Arc<OwnSession>, SqlError> {
         let (layout, generation, time_limit) = (&self.watch.layout, self.generation, self.time_limit);
-        let session = self.watch.note(Session::connect_own_with(layout, database, &SETTINGS, time_limit).await)?;
+        let work_mem = observe_work_mem(&layout.pgdata);
+        let settings = [SETTINGS.as_slice(), &[("work_mem", &work_mem)]].concat();
+        let session = self.watch.note(Session::connect_own_with(layout, database, &settings, time_limit).await)?;
         let (layout, commit_wait) = (layout.clone(), Arc::clone(&self.watch.commit_wait));
         Ok(Arc::new(OwnSession { session, sampling: OnceCell::new(), generation, layout, commit_wait, time_limit }))
     }
