@@ -11,7 +11,7 @@ use crate::clock::Now;
 
 /// After this time, in milliseconds, the agent is asked again and a Secret looked at again: somebody may have changed them by hand.
 const REPEAT_MS: u64 = 600_000;
-/// However many roles a cluster has, a changed password is noticed within this many milliseconds.
+/// However many roles a cluster has, each role's Secrets are read whole within this many milliseconds.
 const LONGEST_PAUSE_MS: u64 = 120_000;
 
 /// What came of declared roles.
@@ -48,7 +48,7 @@ struct Asked {
     problems: Vec<RoleProblem>,
 }
 
-/// What a PostgresRole depends on, apart from its Secrets and PostgreSQL's catalogs.
+/// What a PostgresRole depends on, apart from its further Secrets and PostgreSQL's catalogs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RoleInputs {
     pub(crate) role_version: Option<String>,
@@ -57,6 +57,10 @@ pub(crate) struct RoleInputs {
     pub(crate) term: Option<u64>,
     /// The number of PostgresRoles of that cluster.
     pub(crate) roles: u64,
+    /// The version of the Secret with its password.
+    pub(crate) password_version: Option<String>,
+    /// The certificates of the cluster's CA.
+    pub(crate) ca: Option<String>,
 }
 
 /// What is remembered of one object that declares roles.
@@ -66,6 +70,8 @@ pub struct Roles {
     verdict: Option<SpecVerdict>,
     /// Of a PostgresRole: what it depended on when it was last found ready, and the time.
     ready: Option<(RoleInputs, u64)>,
+    /// Of a cluster: the certificates of the CA with which its roles were last applied.
+    ca: Option<String>,
     /// Of a cluster: the Secrets that had the right owner when they were looked at, with that owner's UID and the time.
     owners: BTreeMap<String, (Option<String>, u64)>,
 }
@@ -107,6 +113,17 @@ impl RolesBook {
         let pause_ms = inputs.roles.saturating_mul(1_000).min(LONGEST_PAUSE_MS);
         let ready = self.read(uid, |known| known.ready.clone());
         ready.is_some_and(|(known, at_ms)| known == *inputs && now.monotonic_ms.saturating_sub(at_ms) < pause_ms)
+    }
+
+    /// Notes the CA with which the Secrets of `spec.roles` have been written, as far as they can be.
+    pub(crate) fn note_ca(&self, uid: &str, ca: Option<String>) {
+        self.update(uid, |known| known.ca = ca);
+    }
+
+    /// Whether the Secrets of this object's roles still have another CA, and will get `ca` within seconds.
+    pub(crate) fn awaits_ca(&self, uid: &str, ca: &str) -> bool {
+        let written = self.read(uid, |known| known.ca.clone().or_else(|| known.ready.as_ref()?.0.ca.clone()));
+        written.is_some_and(|written| written != ca)
     }
 
     /// Has the next round ask the agent.
@@ -168,7 +185,8 @@ mod tests {
             let inputs = RoleInputs { roles, ..RoleInputs::default() };
             book.note_ready("a", Some(inputs.clone()), at(0));
             assert_eq!([pause_ms - 1, pause_ms].map(|ms| book.is_still_ready("a", &inputs, at(ms))), [true, false]);
-            assert!(!book.is_still_ready("a", &RoleInputs { term: Some(2), ..inputs }, at(1)));
+            assert!(!book.is_still_ready("a", &RoleInputs { term: Some(2), ..inputs.clone() }, at(1)));
+            assert!(!book.is_still_ready("a", &RoleInputs { password_version: Some("7".into()), ..inputs }, at(1)));
         }
     }
 }

@@ -107,17 +107,7 @@ pub async fn keep_roles(
         return waits("the cluster has no primary at the moment");
     };
     let primary = (primary, find_served_term(cluster));
-    let mut problems = Vec::new();
-    for role in &declared {
-        let mut wanted = role.wanted.clone();
-        match secrets.find_password(role).await? {
-            Password::Known(password) => wanted = wanted.with_password(password),
-            Password::NotNeeded => {}
-            Password::Missing(message) => problems.push(RoleProblem::new(&wanted.name, Lack::Login, message)),
-        }
-        problems.extend(find_idle_setting(cluster, role).map(|why| RoleProblem::new(&wanted.name, Lack::Nothing, why)));
-        request.roles.push(wanted);
-    }
+    let mut problems = add_roles(&secrets, &declared, &mut request).await?;
     request.holds_extensions = ExtensionImages::are_rolling_out(cluster);
     let now = context.clock.now();
     let digest = Sha256::digest(serde_json::to_vec(&request)?).to_vec();
@@ -163,6 +153,27 @@ pub async fn keep_roles(
         Some(held) if problems.iter().all(|problem| is_held(problem) || problem.is_warning()) => waits(&held.message),
         _ => Ok(Verdict::Done(problems)),
     }
+}
+
+/// Adds the declared roles with their passwords to `request`. Returns what is wrong with them beforehand.
+async fn add_roles(
+    secrets: &Secrets<'_>,
+    declared: &[Declared],
+    request: &mut RolesRequest,
+) -> Result<Vec<RoleProblem>, RolesError> {
+    let mut problems = Vec::new();
+    for role in declared {
+        let mut wanted = role.wanted.clone();
+        match secrets.find_password(role).await? {
+            Password::Known(password) => wanted = wanted.with_password(password),
+            Password::NotNeeded => {}
+            Password::Missing(message) => problems.push(RoleProblem::new(&wanted.name, Lack::Login, message)),
+        }
+        let idle = find_idle_setting(secrets.watched.1, role);
+        problems.extend(idle.map(|why| RoleProblem::new(&wanted.name, Lack::Nothing, why)));
+        request.roles.push(wanted);
+    }
+    Ok(problems)
 }
 
 /// Why the role's field `secret` has no effect. A copy has the roles of its source without the poolers, which is no mistake.
@@ -225,6 +236,12 @@ fn list_problems(request: &RolesRequest, report: RolesReport) -> Vec<RoleProblem
     let message = "the instances run an older pgherd that does not know passwordPolicy: restart them";
     let unknown = unknown.map(|role| RoleProblem::new(&role.name, Lack::Login, message));
     unknown.chain(report.problems).collect()
+}
+
+/// The certificates of the CA that the cluster's connection Secrets are to have.
+pub(super) fn find_ca(context: &Context, cluster: &PostgresCluster) -> Option<String> {
+    let of_cluster = context.watching(&cluster.namespace()?);
+    Some(of_cluster.as_deref().unwrap_or(context).agents.known(&cluster.uid()?)?.0.ca_pem)
 }
 
 /// A hibernated cluster has no primary, and neither has a standby. Both change before they get one.

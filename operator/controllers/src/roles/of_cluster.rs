@@ -8,7 +8,7 @@ use pgherd_core::postgres::roles::RolesRequest;
 use pgherd_crds::PostgresCluster;
 
 use super::{
-    keep::{Asker, RolesError, expects_primary, find_served_term, keep_roles},
+    keep::{Asker, RolesError, expects_primary, find_ca, find_served_term, keep_roles},
     owners::keep_owners,
     passwords::find_missing_secrets,
 };
@@ -59,7 +59,10 @@ pub(super) async fn reconcile(
     // Also without roles: the application's role is checked.
     let admitted = Some(cluster.spec.role_namespaces.clone().unwrap_or_default());
     let request = RolesRequest { is_whole_spec: true, admitted, ..RolesRequest::default() };
-    let verdict = match keep_roles(&context, cluster, Asker::Cluster(&uid), declared.clone(), request).await {
+    let ca = find_ca(&context, cluster).filter(|_| !roles.is_empty());
+    let kept = keep_roles(&context, cluster, Asker::Cluster(&uid), declared.clone(), request).await;
+    context.roles.note_ca(&uid, ca);
+    let verdict = match kept {
         Err(error) if roles.is_empty() && error.is_too_early() => return Ok(Action::requeue(LOOK_AGAIN)),
         verdict => verdict.inspect_err(|error| note(Verdict::Pending(error_chain(error)), Vec::new()))?,
     };

@@ -219,6 +219,20 @@ async fn read_secret(context: &Context, namespace: &str, name: &str) -> Result<O
     context.client.get(namespace, name).await.map_err(failed)
 }
 
+/// The version of the Secret that has the role's password. One small request shows that the password has not changed.
+pub(super) async fn read_password_version(
+    context: &Context,
+    role: &PostgresRole,
+    declared: &Declared,
+) -> Result<Option<String>, PasswordError> {
+    let Some(name) = declared.password_secret.as_ref().or(declared.secrets.first().map(|first| &first.name)) else {
+        return Ok(None);
+    };
+    let found = context.client.get_metadata::<Secret>(&role.namespace().unwrap_or_default(), name).await;
+    let failed = |source| PasswordError::Secret { verb: "read", name: name.clone(), source: Box::new(source) };
+    Ok(found.map_err(failed)?.and_then(|metadata| metadata.resource_version))
+}
+
 /// Whether agents make this role from the Secret `<cluster>-app`.
 pub(super) async fn is_app_role(
     context: &Context,

@@ -10,9 +10,9 @@ use pgherd_crds::{
 };
 
 use super::{
-    keep::{Asker, RolesError, expects_primary, find_served_term, keep_roles},
+    keep::{Asker, RolesError, expects_primary, find_ca, find_served_term, keep_roles},
     owners::keep_owners,
-    passwords::is_app_role,
+    passwords::{is_app_role, read_password_version},
     refusal::{find_refusal, find_rival},
     state::RoleState,
     tenants,
@@ -56,7 +56,9 @@ pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Con
         keep_finalizer(&context, &role, wants_finalizer).await?;
     }
     let (uid, now) = (role.uid().unwrap_or_default(), context.clock.now());
-    let inputs = cluster.as_deref().map(|cluster| observe_inputs(&context, &role, cluster));
+    let password_version = read_password_version(&context, &role, &declared).await?;
+    let inputs =
+        cluster.as_deref().map(|cluster| RoleInputs { password_version, ..observe_inputs(&context, &role, cluster) });
     if inputs.as_ref().is_some_and(|inputs| context.roles.is_still_ready(&uid, inputs, now)) {
         return Ok(Action::requeue(LOOK_AGAIN));
     }
@@ -79,6 +81,8 @@ fn observe_inputs(context: &Context, role: &PostgresRole, cluster: &PostgresClus
         cluster: (cluster.uid(), cluster.metadata.generation),
         term: find_served_term(cluster),
         roles: all.filter(|other| other.spec.cluster_ref.name == role.spec.cluster_ref.name).count() as u64,
+        password_version: None,
+        ca: find_ca(context, cluster),
     }
 }
 

@@ -80,13 +80,31 @@ impl Secrets<'_> {
         };
         let pods = context.stores.pods.of_cluster(&cluster.namespace, &cluster.name);
         let of_pods = join_all(pods.iter().map(|pod| self.ask_pod(&client, pod, &live.tls))).await;
-        of_pods.into_iter().flatten().min().or_else(|| match stage {
+        let of_roles = (stage == Stage::Publishing).then(|| self.find_waiting_role(&read_identity(&live.ca).ca_pem));
+        of_pods.into_iter().chain(of_roles).flatten().min().or_else(|| match stage {
             Stage::Publishing if !is_confirmed(&live.ca, cluster.requests.replace_ca.as_deref()) => {
                 Some(Wait::Confirmation)
             }
             Stage::Publishing | Stage::Reissuing => self.find_other_user().map(Wait::For),
             Stage::Withdrawing => None,
         })
+    }
+
+    /// Applications get the new CA from the Secrets of their roles.
+    fn find_waiting_role(&self, ca: &str) -> Option<Wait> {
+        let Self { context, cluster } = *self;
+        let object = context.stores.clusters.get(&cluster.namespace, &cluster.name)?;
+        let mut namespaces = [&cluster.namespace].into_iter().chain(object.spec.role_namespaces.iter().flatten());
+        let has_waiting_object = namespaces.any(|namespace| {
+            let watching = context.watching(namespace);
+            let of_roles = watching.as_deref().unwrap_or(context);
+            of_roles.stores.postgres_roles.of_namespace(namespace).iter().any(|role| {
+                (role.cluster_namespace(), &role.spec.cluster_ref.name) == (&cluster.namespace, &cluster.name)
+                    && of_roles.roles.awaits_ca(&role.uid().unwrap_or_default(), ca)
+            })
+        });
+        (has_waiting_object || context.roles.awaits_ca(&cluster.uid, ca))
+            .then(|| Wait::For("the Secrets of the roles to get the new CA".to_owned()))
     }
 
     /// A backup or a migration keeps the certificates with which it has begun.
