@@ -29,9 +29,9 @@ pub(super) enum Work {
 }
 
 impl Work {
-    /// The work gets this much time in any case. These times must add up to less than `MAX_GAP_MS` in one round.
+    /// The work gets this much time in any case. With the pause between two rounds, these times must add up to less than `MAX_GAP_MS`.
     fn least(self) -> Duration {
-        Duration::from_millis(if self == Self::Objects { 2_000 } else { 400 })
+        Duration::from_millis(if self == Self::Objects { 1_500 } else { 350 })
     }
 }
 
@@ -76,9 +76,19 @@ fn may_need_failover(register: &Register, age: Duration, slowdown: Slowdown) -> 
 
 #[cfg(test)]
 mod tests {
-    use pgherd_core::cluster::register::{Holder, Term};
+    use pgherd_core::cluster::{
+        observation::MAX_GAP_MS,
+        register::{Holder, Term},
+    };
 
-    use super::*;
+    use super::{super::decide::POLL_MS, *};
+
+    #[test]
+    fn a_round_in_which_every_request_hangs_does_not_lose_sight_of_the_primary() {
+        // The claims, the Secrets and the answers to requests; a planned step and the objects; the status.
+        let waits = 3 * Work::Aside.least() + 2 * Work::Objects.least() + Work::Background.least();
+        assert!(waits + Duration::from_millis(POLL_MS) < Duration::from_millis(MAX_GAP_MS));
+    }
 
     #[test]
     fn slow_work_is_cancelled_only_while_a_failover_may_begin_or_go_on() {
