@@ -20,6 +20,7 @@ use crate::{
     postgres::{interface::LocalSession, own_access::OwnAccess, probe::Sample, sql::SqlError},
     state::{agent::Agent, server::Server, status},
     volume,
+    volume::folders::read_entries,
 };
 
 /// PostgreSQL is asked this often.
@@ -166,7 +167,7 @@ fn name_fault(error: &io::Error) -> Option<VolumeFault> {
 }
 
 fn observe_last_wal_write(layout: &Layout) -> Option<SystemTime> {
-    let files = layout.pgdata.join("pg_wal").read_dir().ok()?.filter_map(|entry| entry.ok()?.metadata().ok());
+    let files = read_entries(layout.pgdata.join("pg_wal")).ok()?.into_iter().filter_map(|entry| entry.metadata().ok());
     files.filter(|file| file.is_file()).filter_map(|file| file.modified().ok()).max()
 }
 

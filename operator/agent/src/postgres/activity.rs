@@ -15,7 +15,7 @@ use pgherd_core::{agent_api::WorkKind, postgres::lsn::Lsn, watchdog::Watchdog};
 use tokio::time::{Instant, sleep};
 
 use super::{config::observe_segment_bytes, senders::serves_consumer, stray};
-use crate::volume::wal_dir::parse_segment_name;
+use crate::volume::{folders::read_entries, wal_dir::parse_segment_name};
 
 /// Whoever waits for the work looks this often. The processes are not looked at more often.
 pub const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -148,7 +148,7 @@ impl ActivityMeter {
 
 /// Where the WAL segment begins that this process has open. Its title names the segment too, but users can turn that off.
 fn find_open_segment(pid: Pid, segment_bytes: u64) -> Option<Lsn> {
-    fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten().find_map(|entry| {
+    read_entries(format!("/proc/{pid}/fd")).ok()?.into_iter().find_map(|entry| {
         let file = fs::read_link(entry.path()).ok()?;
         let (_, number) = parse_segment_name(file.file_name()?.to_str()?, segment_bytes)?;
         number.checked_mul(segment_bytes).map(Lsn)

@@ -3,13 +3,15 @@
 
 use std::{
     ffi::OsStr,
-    fs, io,
+    io,
     path::{Path, PathBuf},
     process::{Output, Stdio},
 };
 
 use pgherd_core::postgres::version::{UnknownVersion, parse_major};
 use tokio::process::Command;
+
+use crate::volume::folders::read_entries;
 
 /// What the agent calls.
 const PROGRAMS: [&str; 4] = ["initdb", "postgres", "pg_controldata", "pg_rewind"];
@@ -148,10 +150,10 @@ impl Binaries {
 
 /// `<folder>/<prefix><version>/bin`, the highest version first.
 fn versioned(folder: &Path, prefix: &str) -> Vec<PathBuf> {
-    let Ok(entries) = fs::read_dir(folder) else { return Vec::new() };
+    let Ok(entries) = read_entries(folder) else { return Vec::new() };
     let version = |name: &OsStr| name.to_str()?.strip_prefix(prefix)?.split('.').next()?.parse::<u32>().ok();
     let mut found: Vec<(u32, PathBuf)> =
-        entries.flatten().filter_map(|entry| Some((version(&entry.file_name())?, entry.path().join("bin")))).collect();
+        entries.iter().filter_map(|entry| Some((version(&entry.file_name())?, entry.path().join("bin")))).collect();
     found.sort_by_key(|(version, _)| std::cmp::Reverse(*version));
     found.into_iter().map(|(_, path)| path).collect()
 }
@@ -189,6 +191,8 @@ pub(super) fn last_words(output: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn install(folder: &Path) {

@@ -19,7 +19,7 @@ use super::{
     sql::{Session, SqlError},
     stray,
 };
-use crate::base::layout::Layout;
+use crate::{base::layout::Layout, volume::folders::read_entries};
 
 /// Who is authenticating when the look begins may be a replica of pgherd: it has this long to say who it is.
 const GRACE: Duration = Duration::from_millis(100);
@@ -125,8 +125,8 @@ fn parse_connections(table: &str, port: u16) -> Vec<String> {
 }
 
 fn holds(pid: i32, sockets: &BTreeSet<String>) -> bool {
-    let Ok(files) = fs::read_dir(Path::new("/proc").join(pid.to_string()).join("fd")) else { return false };
-    let mut targets = files.flatten().filter_map(|file| fs::read_link(file.path()).ok());
+    let Ok(files) = read_entries(Path::new("/proc").join(pid.to_string()).join("fd")) else { return false };
+    let mut targets = files.iter().filter_map(|file| fs::read_link(file.path()).ok());
     targets.any(|target| target.to_str().is_some_and(|target| sockets.contains(target)))
 }
 

@@ -109,9 +109,9 @@ impl Role {
     }
 }
 
-/// A file could not be written.
+/// A file could not be read or written.
 #[derive(Debug, thiserror::Error)]
-#[error("failed to write {path}")]
+#[error("failed to read or write {path}")]
 pub struct ConfigError {
     path: PathBuf,
     #[source]
@@ -194,7 +194,8 @@ fn build_conf_input(
         segment_bytes,
         fitted,
         inherited: keep_inherited(&layout.pgdata).map_err(|(path, source)| ConfigError { path, source })?,
-        slots: observe_slots(&layout.pgdata),
+        slots: observe_slots(&layout.pgdata)
+            .map_err(|source| ConfigError { path: layout.pgdata.join("pg_replslot"), source })?,
         extension_paths: merge_conf(&[&extensions::read_settings(&layout.extensions)]),
         major: observe_major(&layout.pgdata),
         standby_slots: match role {

@@ -44,7 +44,7 @@ struct Process {
 
 /// A process that ends meanwhile is left out.
 pub(crate) fn observe_processes(pgdata: &Path) -> io::Result<Processes> {
-    let pids = fs::read_dir("/proc")?.flatten().filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    let pids = stray::list_pids()?.into_iter();
     let all: BTreeMap<i32, Process> = pids.filter_map(|pid| Some((pid, observe_process(pid, pgdata)?))).collect();
     let (own_group, supervisor) = (fs::read("/proc/self/cgroup")?, getppid().as_raw());
     // A container for debugging can share the process IDs, but has its own memory.
@@ -62,6 +62,16 @@ pub(crate) fn observe_processes(pgdata: &Path) -> io::Result<Processes> {
     };
     let page_tables = all.values().map(|process| process.page_tables).sum();
     Ok(Processes { clients: all.iter().filter_map(as_client).collect(), page_tables })
+}
+
+/// The bytes that these processes take together. They share one segment of memory, which counts once.
+pub(crate) fn observe_footprint(processes: &[Pid]) -> u64 {
+    let statuses = Vec::from_iter(processes.iter().filter_map(|pid| read_file(pid.as_raw(), "status")));
+    let sizes = |name: &'static str| {
+        let read = move |line: &str| line.strip_prefix(name)?.trim().strip_suffix(" kB")?.parse::<u64>().ok();
+        statuses.iter().filter_map(move |status| status.lines().find_map(read))
+    };
+    1024 * (sizes("RssAnon:").chain(sizes("VmPTE:")).sum::<u64>() + sizes("RssShmem:").max().unwrap_or_default())
 }
 
 fn observe_process(pid: i32, pgdata: &Path) -> Option<Process> {

@@ -1,39 +1,71 @@
 //! The replication slots in a data directory. With a setting that is too low for them PostgreSQL does not start.
 
 use std::{
-    fs::{self, File},
-    io::Read,
+    fs::File,
+    io::{self, Read},
     path::Path,
 };
 
+use pgherd_backup::headers::control::SLOT_DATABASE_AT;
 use pgherd_core::postgres::conf::KeptSlots;
 
-/// Where `ReplicationSlotPersistentData.database` is in a slot's `state` file: behind four numbers and the name. 0 for a physical slot.
-const DATABASE_AT: usize = 16 + 64;
+use crate::volume::folders::read_entries;
 
-pub(super) fn observe_slots(pgdata: &Path) -> KeptSlots {
-    let slots = fs::read_dir(pgdata.join("pg_replslot")).into_iter().flatten().flatten();
-    let databases: Vec<Option<[u8; 4]>> = slots.map(|slot| read_database(&slot.path().join("state")).ok()).collect();
-    KeptSlots {
-        count: u32::try_from(databases.len()).unwrap_or(u32::MAX),
-        any_logical: databases.iter().flatten().any(|database| *database != [0; 4]),
-    }
+/// A slot whose file can't be read counts as logical, which needs the higher `wal_level`.
+pub(super) fn observe_slots(pgdata: &Path) -> io::Result<KeptSlots> {
+    let slots = list_slots(pgdata)?;
+    Ok(KeptSlots {
+        count: u32::try_from(slots.len()).unwrap_or(u32::MAX),
+        any_logical: slots.iter().any(|(_, is_logical)| !matches!(is_logical, Ok(false))),
+    })
 }
 
 /// Names of the logical ones, in their order.
-pub(crate) fn observe_logical_slots(pgdata: &Path) -> Vec<String> {
-    let slots = fs::read_dir(pgdata.join("pg_replslot")).into_iter().flatten().flatten();
-    let is_logical = |state: &Path| read_database(state).is_ok_and(|database| database != [0; 4]);
-    let logical = slots.filter(|slot| is_logical(&slot.path().join("state")));
-    let mut names: Vec<String> = logical.filter_map(|slot| slot.file_name().into_string().ok()).collect();
+pub(crate) fn observe_logical_slots(pgdata: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for (name, is_logical) in list_slots(pgdata)? {
+        names.extend(is_logical?.then_some(name));
+    }
     names.sort();
-    names
+    Ok(names)
 }
 
-fn read_database(state: &Path) -> std::io::Result<[u8; 4]> {
-    let mut head = [0; DATABASE_AT + 4];
-    File::open(state)?.read_exact(&mut head)?;
-    let mut database = [0; 4];
-    database.copy_from_slice(head.get(DATABASE_AT..).unwrap_or_default());
-    Ok(database)
+/// Each slot, and whether it is logical. A slot that is being created or dropped is left out.
+fn list_slots(pgdata: &Path) -> io::Result<Vec<(String, io::Result<bool>)>> {
+    let is_absent = |error: &io::Error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory);
+    let entries = match read_entries(pgdata.join("pg_replslot")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+        entries => entries?,
+    };
+    let slots =
+        entries.iter().map(|slot| (slot.file_name().to_string_lossy().into_owned(), read_is_logical(&slot.path())));
+    Ok(slots.filter(|(name, read)| !name.contains('.') && !read.as_ref().is_err_and(is_absent)).collect())
+}
+
+fn read_is_logical(slot: &Path) -> io::Result<bool> {
+    let mut head = [0; SLOT_DATABASE_AT + 4];
+    File::open(slot.join("state"))?.read_exact(&mut head)?;
+    Ok(!head.ends_with(&[0; 4]))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn slots_that_cannot_be_read_do_not_count_as_none() {
+        let data = tempfile::tempdir().unwrap();
+        let (data, slots) = (data.path(), data.path().join("pg_replslot"));
+        assert_eq!(observe_logical_slots(data).unwrap(), [""; 0]);
+        fs::write(&slots, "no folder").unwrap();
+        assert!(observe_logical_slots(data).is_err() && observe_slots(data).is_err());
+        fs::remove_file(&slots).unwrap();
+        fs::create_dir_all(slots.join("feed")).unwrap();
+        fs::write(slots.join("feed/state"), "cut").unwrap();
+        assert!(observe_logical_slots(data).is_err() && observe_slots(data).unwrap().any_logical);
+        fs::write(slots.join("feed/state"), [1; SLOT_DATABASE_AT + 4]).unwrap();
+        assert_eq!(observe_logical_slots(data).unwrap(), ["feed"]);
+    }
 }

@@ -1,22 +1,36 @@
 //! Finds PostgreSQL's processes by their working directory, which is PGDATA for every one of them. Used where no handle
 //! exists: by the supervisor, and to remove what a crashed postmaster left. Needs only /proc, not the volume.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, fs, io, path::Path};
 
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
 
+use crate::volume::folders::read_entries;
+
 /// Every process whose working directory is `pgdata` and whose name is `postgres`.
 #[must_use]
 pub fn processes(pgdata: &Path) -> Vec<Pid> {
-    let pgdata = fs::canonicalize(pgdata).unwrap_or_else(|_| pgdata.to_owned());
-    let Ok(entries) = fs::read_dir("/proc") else { return Vec::new() };
-    let pids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    pids.filter(|pid| is_postgres(*pid) && fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|cwd| cwd == pgdata))
-        .map(Pid::from_raw)
-        .collect()
+    list_in(pgdata, is_postgres)
+}
+
+/// Every process whose working directory is `folder`, whatever its name.
+pub(crate) fn list_working_in(folder: &Path) -> Vec<Pid> {
+    list_in(folder, |_| true)
+}
+
+fn list_in(folder: &Path, is_wanted: fn(i32) -> bool) -> Vec<Pid> {
+    let folder = fs::canonicalize(folder).unwrap_or_else(|_| folder.to_owned());
+    let is_there = |pid: &i32| fs::read_link(format!("/proc/{pid}/cwd")).is_ok_and(|cwd| cwd == folder);
+    let pids = list_pids().unwrap_or_default().into_iter();
+    pids.filter(|pid| is_wanted(*pid) && is_there(pid)).map(Pid::from_raw).collect()
+}
+
+/// The IDs of all processes that this one can see.
+pub(super) fn list_pids() -> io::Result<Vec<i32>> {
+    Ok(read_entries("/proc")?.iter().filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect())
 }
 
 /// Those of these processes that are of a kind, such as `archiver` or `walsender`, by their titles as `ps` shows them.

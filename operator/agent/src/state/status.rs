@@ -67,7 +67,7 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
     });
     let scarce = observe_scarcity(&agent.layout, sample.segment_bytes, agent.board.status().volume_nearly_full);
     // Files are read before the board is locked: a disk that hangs must not block the tasks that report it.
-    let logical_slots = if sample.in_recovery { Vec::new() } else { observe_logical_slots(&agent.layout.pgdata) };
+    let logical_slots = if sample.in_recovery { Ok(Vec::new()) } else { observe_logical_slots(&agent.layout.pgdata) };
     let slots = observe_slot_states(&agent.layout, sample);
     let origin =
         history.as_ref().filter(|_| !sample.in_recovery).and_then(|it| observe_origin(&agent.layout, it.timeline));
@@ -95,7 +95,11 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         status.standbys.clone_from(&sample.standbys);
         status.applied_quorum = applied;
         status.altered_parameters = altered;
-        (status.logical_slots, status.health.slots) = (logical_slots, slots);
+        status.health.slots = slots;
+        // The last list stays while the files can't be read.
+        if let Ok(names) = logical_slots {
+            status.logical_slots = names;
+        }
         status.plain_refusals = agent.server.postgres.log().plain_refusals();
         (status.pending_restart, status.raised_parameters) = (outdated.restart, outdated.raised);
         status.cancelled_waits = if sample.in_recovery { 0 } else { agent.server.postgres.log().cancelled_waits() };

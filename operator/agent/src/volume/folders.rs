@@ -141,11 +141,16 @@ pub(super) fn list_folders(volume: &Path, kinds: &[Kind]) -> Result<Vec<PathBuf>
     Ok(folders)
 }
 
+/// The agent's only way to read a folder. The result is either complete or an error, so no entry can be dropped by mistake.
+#[expect(clippy::disallowed_methods, reason = "this is the function to use instead")]
+pub fn read_entries(folder: impl AsRef<Path>) -> io::Result<Vec<fs::DirEntry>> {
+    fs::read_dir(folder)?.collect()
+}
+
 /// Everything in a folder, sorted by name. A folder that can't be read is an error, and never counts as empty.
 pub(super) fn list_entries(folder: &Path) -> Result<Vec<PathBuf>, VolumeError> {
-    let listed: io::Result<Vec<PathBuf>> =
-        fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
-    let mut entries = listed.map_err(VolumeError::file("read", folder))?;
+    let listed = read_entries(folder).map_err(VolumeError::file("read", folder))?;
+    let mut entries = Vec::from_iter(listed.iter().map(fs::DirEntry::path));
     entries.sort();
     Ok(entries)
 }
@@ -215,8 +220,8 @@ pub(crate) fn surely_exists(path: &Path) -> bool {
 
 /// A folder that does not exist is empty too.
 pub fn is_empty(folder: &Path) -> Result<bool, VolumeError> {
-    match fs::read_dir(folder) {
-        Ok(mut entries) => Ok(entries.next().is_none()),
+    match read_entries(folder) {
+        Ok(entries) => Ok(entries.is_empty()),
         Err(error) if error.kind() == NotFound => Ok(true),
         Err(source) => Err(VolumeError::Files { action: "read", path: folder.to_owned(), source }),
     }

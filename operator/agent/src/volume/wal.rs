@@ -14,7 +14,10 @@ use super::{
     orphans::{UNFINISHED, describe_orphans, list_unlinked, may_hold_commits},
     removal::{Proof, remove},
 };
-use crate::{base::layout::Layout, volume::local_state::sync_folder};
+use crate::{
+    base::layout::Layout,
+    volume::{folders::read_entries, local_state::sync_folder},
+};
 
 /// Brings the WAL of a stopped server to the volume for it, if there is one; a move that was interrupted begins anew.
 ///
@@ -89,8 +92,7 @@ fn move_kept(layout: &Layout) -> Result<(), VolumeError> {
 
 /// Copies all that is in a folder, and brings it to disk.
 fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
+    for entry in read_entries(from)? {
         let target = to.join(entry.file_name());
         if entry.file_type()?.is_dir() {
             fs::create_dir_all(&target)?;
@@ -106,7 +108,10 @@ fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::volume::{aside::find_kept_folder, folders::is_without_wal, folders::list_names};
+    use crate::volume::{
+        aside::find_kept_folder,
+        folders::{is_without_wal, list_names},
+    };
 
     const SEGMENT: &str = "000000010000000000000001";
 

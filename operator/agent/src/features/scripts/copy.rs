@@ -15,7 +15,7 @@ use super::{attempt::Interruptions, erase, error::ScriptError, run::run_script};
 use crate::{
     base::{file_work::remove_stale, layout::Layout},
     state::{agent::Agent, error::StepError},
-    volume::{inherited::read_text, local_state::write_durably},
+    volume::{folders::read_entries, inherited::read_text, local_state::write_durably},
 };
 
 /// The kubelet updates the files without notice, so they are read again this often.
@@ -101,7 +101,7 @@ async fn run_counted(layout: &Layout, script: &Script) -> Result<Result<(), Stri
 }
 
 fn read_script(scripts: &Path, plan: ScriptPlan) -> io::Result<Script> {
-    let mut files = fs::read_dir(scripts.join(&plan.name))?.collect::<io::Result<Vec<_>>>()?;
+    let mut files = read_entries(scripts.join(&plan.name))?;
     // The kubelet's own entries begin with two dots, which no key can.
     files.retain(|file| !file.file_name().as_encoded_bytes().starts_with(b".."));
     let bytes = fs::read(files.first().ok_or(io::ErrorKind::NotFound)?.path())?;

@@ -2,7 +2,10 @@
 
 use std::{fs, path::Path};
 
-use crate::{postgres::binaries::list_errors, volume::inherited::read_text};
+use crate::{
+    postgres::binaries::list_errors,
+    volume::{folders::read_entries, inherited::read_text},
+};
 
 /// Lines that are told of each of pg_upgrade's reports.
 const REPORTED: usize = 5;
@@ -19,7 +22,7 @@ pub(super) fn read_errors(log: &Path) -> Vec<String> {
 
 /// What pg_upgrade wrote down of what is in its way: names of tables, columns, libraries.
 pub(super) fn read_reports(folder: &Path, found: &mut Vec<String>) {
-    for path in fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
+    for path in read_entries(folder).into_iter().flatten().map(|entry| entry.path()) {
         if path.is_dir() {
             read_reports(&path, found);
         } else if path.extension().is_some_and(|extension| extension == "txt") {

@@ -9,19 +9,22 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use pgherd_backup::os::FileSystem;
+use pgherd_backup::{
+    headers::control::{COPY_AT, POSITION_AT},
+    os::FileSystem,
+};
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
 use serde::{Deserialize, Serialize};
 
-use crate::volume::{folders::surely_exists, upgrade::CONTROL};
+use crate::volume::{
+    folders::{read_entries, surely_exists},
+    upgrade::CONTROL,
+};
 
 /// In the upgraded data directory.
 pub const ARCHIVE: &str = "pgherd.upgraded.tar.zst";
 /// In the archive: [`Contents`].
 const CONTENTS: &str = "pgherd.linked.json";
-/// Where the control file has the position of the last checkpoint, and the copy of that checkpoint.
-const POSITION_AT: usize = 32;
-const COPY_AT: usize = 40;
 /// Of the primary alone: its slots, and what pg_upgrade wrote about its work.
 const LEFT_OUT: [&str; 2] = ["pg_replslot", "pg_upgrade_output.d"];
 /// Speed counts, and catalogs compress well.
@@ -113,8 +116,7 @@ fn sort_files(
     linked: &mut Vec<(PathBuf, u64)>,
     others: &mut Vec<PathBuf>,
 ) -> io::Result<()> {
-    for entry in fs::read_dir(root.join(folder))? {
-        let entry = entry?;
+    for entry in read_entries(root.join(folder))? {
         let (path, kind) = (folder.join(entry.file_name()), entry.file_type()?);
         if kind.is_symlink() {
             return Err(io::Error::other(format!("{} leads out of the data directory", path.display())));

@@ -34,8 +34,8 @@ pub(super) struct Started {
 impl Started {
     /// For a server that is about to be started.
     pub(super) fn observe(layout: &Layout, config: &InstanceConfig) -> Self {
-        let copies_slots =
-            wants_copied_slots(&config.parameters, observe_slots(&layout.pgdata).any_logical) && is_able_to_copy();
+        let is_without_logical = observe_slots(&layout.pgdata).is_ok_and(|slots| !slots.any_logical);
+        let copies_slots = wants_copied_slots(&config.parameters, !is_without_logical) && is_able_to_copy();
         Self { size: fit_to_limit(config.size, observe_memory_limit()), copies_slots, standby_slots: Vec::new() }
     }
 

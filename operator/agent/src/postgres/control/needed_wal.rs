@@ -8,7 +8,7 @@ use pgherd_core::{agent_api::InstanceConfig, postgres::lsn::Lsn};
 use super::observe_control;
 use crate::{
     postgres::{binaries::Binaries, error::PostgresError},
-    volume::folders::{exists, list_names},
+    volume::folders::{exists, list_names, read_entries},
 };
 
 /// The lowest of these positions: the beginning of the crash recovery, the WAL that a logical slot has yet to decode, and the WAL that
@@ -38,8 +38,8 @@ fn is_off(value: &str) -> bool {
 
 fn read_logical_restarts(slots: &Path) -> io::Result<Vec<Lsn>> {
     let mut restarts = Vec::new();
-    for slot in fs::read_dir(slots)? {
-        let folder = slot?.path();
+    for slot in read_entries(slots)? {
+        let folder = slot.path();
         // PostgreSQL deletes a slot that it was just creating or dropping.
         if folder.extension().is_none_or(|extension| extension != "tmp") {
             restarts.extend(parse_logical_restart(&fs::read(folder.join("state"))?)?);

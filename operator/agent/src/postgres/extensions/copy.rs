@@ -11,7 +11,7 @@ use std::{
 use pgherd_core::agent_api::paths;
 
 use super::{ExtensionError, list_stems, remove_stale_folder, report};
-use crate::volume::folders::surely_exists;
+use crate::volume::folders::{read_entries, surely_exists};
 
 /// The folders of an image that the spec names.
 #[derive(Debug, Default)]
@@ -57,8 +57,7 @@ fn copy_image(image: &Path, root: &Path, name: &str, folders: &Folders) -> Resul
 
 fn copy_folder(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir_all(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
+    for entry in read_entries(from)? {
         let (from, to, kind) = (entry.path(), to.join(entry.file_name()), entry.file_type()?);
         if kind.is_dir() {
             copy_folder(&from, &to)?;

@@ -14,7 +14,11 @@ use std::{
 
 use pgherd_core::postgres::conf_file::merge_conf;
 
-use crate::{base::causes::describe_chain, postgres::binaries::ProgramError, volume::inherited::read_text};
+use crate::{
+    base::causes::describe_chain,
+    postgres::binaries::ProgramError,
+    volume::{folders::read_entries, inherited::read_text},
+};
 
 /// This file is in the shared folder. It can't collide with an image's folder, because no image has a dot in its name.
 const SETTINGS: &str = ".settings.conf";
@@ -124,8 +128,7 @@ pub fn read_settings(root: &Path) -> String {
 
 /// Returns the sorted paths in a folder. A folder that does not exist counts as empty.
 fn list_paths(folder: &Path) -> Vec<PathBuf> {
-    let mut paths: Vec<PathBuf> =
-        fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    let mut paths: Vec<PathBuf> = read_entries(folder).into_iter().flatten().map(|entry| entry.path()).collect();
     paths.sort();
     paths
 }

@@ -3,11 +3,13 @@
 
 use std::{
     collections::BTreeSet,
-    fs, io,
     path::{Path, PathBuf},
 };
 
-use crate::{base::file_work::remove_stale, features::upgrade::replica_files::ARCHIVE, state::error::StepError};
+use crate::{
+    base::file_work::remove_stale, features::upgrade::replica_files::ARCHIVE, state::error::StepError,
+    volume::folders::read_entries,
+};
 
 /// The catalogs of an upgraded source, and the texts of the source's queries.
 const OTHER_FILES: [&str; 2] = [ARCHIVE, "pg_stat/pg_stat_statements.stat"];
@@ -51,7 +53,7 @@ impl RelationFiles {
 
 /// The names in a folder that begin with a digit.
 fn list_numbered(folder: &Path) -> Result<Vec<String>, StepError> {
-    let entries = fs::read_dir(folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    let entries = read_entries(folder);
     let entries = entries.map_err(|source| StepError::Files { action: "read", path: folder.to_owned(), source })?;
     let names = entries.into_iter().filter_map(|entry| entry.file_name().into_string().ok());
     Ok(names.filter(|name| name.starts_with(|letter: char| letter.is_ascii_digit())).collect())
@@ -59,6 +61,8 @@ fn list_numbered(folder: &Path) -> Result<Vec<String>, StepError> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
