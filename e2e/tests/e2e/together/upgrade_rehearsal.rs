@@ -2,10 +2,11 @@
 
 use pgherd_e2e::{
     Result,
-    cluster::Cluster,
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
     postgres::psql,
     realistic::Fixture,
+    wait::{Polled, until},
 };
 use serde_json::json;
 
@@ -44,9 +45,64 @@ async fn the_fixture_is_upgraded_after_a_refusal_and_a_failure() -> Result<()> {
         run("DROP TABLE c; DROP SCHEMA many CASCADE").await?;
         kubectl(namespace, &["annotate", "pgc/c", "pgherd.dev/upgrade=retry"]).await?;
         let done = wait_phase(&cluster, 17, "Completed").await?;
-        claim(done.message.is_none(), || format!("{done:?}"))?;
+        let only_unlogged = |it: &str| it.starts_with("with replicas") && it.ends_with("shop.public.session_id_seq");
+        claim(done.message.as_deref().is_some_and(only_unlogged), || format!("{done:?}"))?;
         cluster.wait_ready(2).await?;
         fixture.check_upgraded(namespace, &cluster.primary().await?).await
+    })
+    .await
+}
+
+const UNLOGGED: &str = "CREATE UNLOGGED TABLE cache (id serial); INSERT INTO cache SELECT FROM generate_series(1, 40)";
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_single_instance_keeps_its_unlogged_rows_and_with_replicas_they_are_named() -> Result<()> {
+    in_namespace("e2e-unlogged", async |client, namespace| {
+        let upgrade = async |name: &str, instances: u32| {
+            apply(namespace, &manifests::cluster(name, instances, "").replace(&manifests::version(), "version: 15"))
+                .await?;
+            let cluster = Cluster::new(client, namespace, name);
+            cluster.wait_ready(instances).await?;
+            psql(namespace, &cluster.primary().await?, "app", UNLOGGED).await?;
+            cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
+            let message = wait_phase(&cluster, 17, "Completed").await?.message.unwrap_or_default();
+            cluster.wait_ready(instances).await?;
+            let left = "SELECT count(*), nextval('cache_id_seq') FROM cache";
+            Result::Ok((psql(namespace, &cluster.primary().await?, "app", left).await?.trim().to_owned(), message))
+        };
+        let (single, pair) = tokio::try_join!(upgrade("single", 1), upgrade("pair", 2))?;
+        claim(single == ("40|41".to_owned(), String::new()), || format!("{single:?}"))?;
+        claim(pair.1.contains("app.public.cache"), || format!("{pair:?}"))?;
+        let events = kubectl(namespace, &["get", "events", "--field-selector=reason=UpgradeWarning"]).await?;
+        claim(events.contains("app.public.cache"), || events)?;
+        kubectl(namespace, &["delete", "pod/single-0"]).await?;
+        Cluster::new(client, namespace, "single").scale(2).await?;
+        Cluster::new(client, namespace, "single").wait_ready(2).await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_rehearsal_that_outgrows_the_pod_ends_before_a_client_does() -> Result<()> {
+    in_namespace("e2e-large-objects", async |client, namespace| {
+        let more = "  resources: {limits: {memory: 256Mi}}\n";
+        apply(namespace, &manifests::cluster("c", 1, more).replace(&manifests::version(), "version: 15")).await?;
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(1).await?;
+        // That is much faster than lo_create.
+        let create = "INSERT INTO pg_largeobject_metadata SELECT n, 10, NULL FROM generate_series(100000, 1600000) n";
+        psql(namespace, "c-0", "app", create).await?;
+        cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
+        let why = until("the rehearsal to give way", TIMEOUT, async || {
+            let message = cluster.status().await?.upgrade.and_then(|upgrade| upgrade.message).unwrap_or_default();
+            Ok(if message.contains("not rehearsed") { Polled::Done(message) } else { Polled::NotYet(message) })
+        })
+        .await?;
+        claim(why.contains("too much of the instance's memory"), || why.clone())?;
+        let log = kubectl(namespace, &["logs", "c-0", "-c", "postgres"]).await?;
+        claim(!log.contains("was not properly shut down") && !log.contains("terminated by signal"), || log.clone())
     })
     .await
 }

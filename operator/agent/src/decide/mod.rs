@@ -337,7 +337,9 @@ fn decide_waiting(input: &LocalInput<'_>, why: &str) -> LocalStep {
         (_, PostgresView::Standby { upstream: Some(_), .. }) => LocalStep::SetUpstream { upstream: None },
         // A start as a standby would empty its unlogged tables.
         (DataView::Ready { local, .. }, PostgresView::Stopped)
-            if input.instances <= 1 && input.register.can_continue() && input.register.is_holder(&local.member) =>
+            if input.instances <= 1
+                && input.register.is_holder(&local.member)
+                && (input.register.can_continue() || is_newly_upgraded(input, local)) =>
         {
             LocalStep::Wait("waiting to get the primary role again".to_owned())
         }
@@ -346,6 +348,13 @@ fn decide_waiting(input: &LocalInput<'_>, why: &str) -> LocalStep {
         }
         _ => LocalStep::Wait(why.to_owned()),
     }
+}
+
+/// pg_upgrade has made the data of a single instance, and no primary has served with it yet.
+fn is_newly_upgraded(input: &LocalInput<'_>, local: &LocalState) -> bool {
+    let register = input.register;
+    let is_alone = input.instances <= 1 && register.sets().all(|set| set.voters.is_empty());
+    is_alone && local.upgraded_from.is_some() && register.upgraded_to().is_some() && register.timeline.is_none()
 }
 
 /// The register says that this pod is primary.
@@ -403,7 +412,11 @@ fn decide_holder(input: &LocalInput<'_>, holder: &Holder) -> LocalStep {
             PostgresView::Primary => LocalStep::StopNow("this pod got the primary role again".to_owned()),
             PostgresView::Standby { ready: true, .. } => LocalStep::Promote,
             PostgresView::Standby { ready: false, .. } => LocalStep::Wait("starting, to be promoted".to_owned()),
-            PostgresView::Stopped if register.timeline.is_some() && local.was_primary => LocalStep::ContinueTimeline,
+            PostgresView::Stopped
+                if local.was_primary && (register.timeline.is_some() || is_newly_upgraded(input, local)) =>
+            {
+                LocalStep::ContinueTimeline
+            }
             PostgresView::Stopped | PostgresView::Died => LocalStep::StartStandby { upstream: None },
         };
     }

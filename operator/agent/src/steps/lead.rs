@@ -10,7 +10,7 @@ use pgherd_core::{
         quorum::synchronous_standby_names,
         register::{MemberId, Register, Term},
     },
-    postgres::content::WalPoint,
+    postgres::{content::WalPoint, timeline::TimelineId},
 };
 
 use super::{data_dir::read_local, follow, gate, housekeeping, own_access};
@@ -70,7 +70,10 @@ pub async fn start(agent: &Agent, register: &Register) -> Result<(), StepError> 
 pub async fn continue_timeline(agent: &Agent, register: &Register) -> Result<(), StepError> {
     let control = agent.server.postgres.control().await?;
     let end = Some(WalPoint::before_record(control.timeline, control.checkpoint));
-    if control.shut_down_as_primary && end == agent.lease.known_mark().flushed {
+    let known_end = agent.lease.known_mark().flushed;
+    // Data that pg_upgrade has just made is on its first timeline, as a new database is. No other server has written that.
+    let is_new = known_end.is_none() && register.timeline.is_none() && control.timeline == TimelineId(1);
+    if control.shut_down_as_primary && (end == known_end || is_new) {
         start(agent, register).await
     } else {
         follow::start(agent, register, None).await

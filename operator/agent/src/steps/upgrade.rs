@@ -10,7 +10,7 @@ use pgherd_core::{
 use crate::{
     base::{causes::describe_chain, layout::slot_name},
     features::upgrade::{
-        UpgradeError, finish::finish, helper::Errand, meeting_place, pg_upgrade::read_skip_note, run_errand,
+        UpgradeError, finish::finish, helper::Errand, meeting_place, notes::read_warnings, run_errand,
         server::PrivateServer,
     },
     postgres::{binaries::Binaries, config::observe_major, process::StopMode},
@@ -33,7 +33,8 @@ pub async fn upgrade(agent: &Agent, register: &Register, version: u32) -> Result
     }
     agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
-    let note = read_skip_note(&meeting_place(&agent.layout)).map(|note| format!("; {note}")).unwrap_or_default();
+    let note =
+        read_warnings(&meeting_place(&agent.layout)).iter().fold(String::new(), |all, it| format!("{all}; {it}"));
     agent.board.set_phase(Phase::Initializing, format!("bringing the data to PostgreSQL {version}{note}"));
     let errand =
         Errand::Upgrade { member: (agent.name_member)(), term: register.term, slots: name_slots(agent, register) };

@@ -33,6 +33,9 @@ pub struct Health {
     pub other_processor: Option<OtherProcessor>,
     /// How often a page of this data directory has failed its checksum.
     pub checksum_failures: u64,
+    /// On a primary that has passed the check of an upgrade: a sentence on the data that the upgrade loses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub upgrade_losses: Option<String>,
     /// On a primary: PostgreSQL's error when the poolers' role logs in and looks up a password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pooler_login_error: Option<String>,

@@ -27,6 +27,11 @@ pub enum UpgradeError {
          then drop them with pg_drop_replication_slot"
     )]
     LogicalSlots(String),
+    #[error(
+        "pg_upgrade must run as the server's first role, which is called {role} instead of postgres. Make sure that no application uses \
+         {role} or needs to be a member of it, and then run this in one call of psql -c: {remedy}"
+    )]
+    InstallUser { role: String, remedy: String },
     #[error("PostgreSQL {major} has no parameter {name} ({advice}): remove it from spec.postgresql.parameters")]
     RemovedParameter { major: u32, name: &'static str, advice: &'static str },
     #[error(

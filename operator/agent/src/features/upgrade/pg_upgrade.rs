@@ -16,6 +16,8 @@ use pgherd_core::{
 use super::{
     UpgradeError,
     finish::{finish, observe_pending},
+    install_user::validate_install_user,
+    notes::{Note, read_warnings},
     old_programs,
     refusal::{describe_refusal, read_reports},
     rehearsal::{Outcome, rehearse},
@@ -43,14 +45,6 @@ use crate::{
 /// pg_upgrade keeps the logical slots of this version and later ones, and drops others without a word.
 const KEEPS_SLOTS: u32 = 17;
 
-/// The file in which the last check has left its sentence about a skipped rehearsal.
-const SKIP_NOTE: &str = "rehearsal.skipped";
-
-/// None if the last check has rehearsed the upgrade.
-pub(crate) fn read_skip_note(folder: &Path) -> Option<String> {
-    Some(read_text(&folder.join(SKIP_NOTE))).filter(|note| !note.is_empty())
-}
-
 /// Where, and with what.
 #[derive(Clone, Debug)]
 pub struct Upgrade {
@@ -69,6 +63,7 @@ impl Upgrade {
     pub async fn check(&self, spare_memory: Option<u64>) -> Result<(), UpgradeError> {
         self.validate_slots()?;
         self.validate_next_version().await?;
+        validate_install_user(&self.volume.data).await?;
         let _lock = self.volume.lock(File::try_lock_shared)?;
         self.volume.settle()?;
         self.make_next().await?;
@@ -79,13 +74,48 @@ impl Upgrade {
 
     async fn check_with_next(&self, spare_memory: Option<u64>) -> Result<(), UpgradeError> {
         self.run_pg_upgrade(&["--check".into()], UpgradeError::Refused).await?;
-        let note = match rehearse(&self.volume.data, &self.server(&self.volume.next), spare_memory).await? {
-            Ok(()) => String::new(),
-            Err(Outcome::Skipped(why)) => format!("the upgrade was not rehearsed, because {why}"),
-            Err(Outcome::Refused(why)) => return Err(UpgradeError::Rehearsal(why)),
+        let skipped = match Note::Stopped.read(&self.folder) {
+            Some(why) => Some(why),
+            None => self.rehearse_with_note(spare_memory).await?,
         };
-        let path = self.folder.join(SKIP_NOTE);
-        fs::write(&path, note).map_err(UpgradeError::file("write", &path))
+        let note = skipped.map(|why| format!("the upgrade was not rehearsed, because {why}"));
+        self.write_note(Note::Skipped, &note.unwrap_or_default())
+    }
+
+    /// Returns why the rehearsal was skipped. One that has given way, or whose container was killed, is not repeated in this pod.
+    async fn rehearse_with_note(&self, spare_memory: Option<u64>) -> Result<Option<String>, UpgradeError> {
+        self.write_note(Note::Stopped, "an earlier rehearsal was interrupted")?;
+        let outcome = self.rehearse_until_sure(spare_memory).await;
+        let stopped = if let Ok(Err(Outcome::GaveWay(shortage))) = &outcome { shortage.explain() } else { "" };
+        self.write_note(Note::Stopped, stopped)?;
+        match outcome? {
+            Ok(()) => Ok(None),
+            Err(Outcome::GaveWay(shortage)) => Ok(Some(shortage.explain().to_owned())),
+            Err(Outcome::Skipped(why)) => Ok(Some(why)),
+            Err(Outcome::Refused { why, .. }) => Err(UpgradeError::Rehearsal(why)),
+        }
+    }
+
+    /// pg_upgrade dumps a server without clients, but the rehearsal can meet a schema that is being changed. Such an error does not
+    /// come a second time.
+    async fn rehearse_until_sure(&self, spare_memory: Option<u64>) -> Result<Result<(), Outcome>, UpgradeError> {
+        let (data, next) = (&self.volume.data, self.server(&self.volume.next));
+        let first = match rehearse(data, &next, spare_memory).await? {
+            Err(Outcome::Refused { error, .. }) => error,
+            outcome => return Ok(outcome),
+        };
+        self.volume.settle()?;
+        self.make_next().await?;
+        Ok(match rehearse(data, &next, spare_memory).await? {
+            Err(Outcome::Refused { error, .. }) if error != first => {
+                Err(Outcome::Skipped("the schemas kept changing meanwhile".to_owned()))
+            }
+            outcome => outcome,
+        })
+    }
+
+    fn write_note(&self, note: Note, text: &str) -> Result<(), UpgradeError> {
+        note.write(&self.folder, text).map_err(UpgradeError::file("write a note into", &self.folder))
     }
 
     /// Upgrades the data of a server that was stopped cleanly. Afterwards the data directory is `member`, was promoted in `term`, and keeps WAL in these `slots`.
@@ -116,11 +146,7 @@ impl Upgrade {
         let pending = observe_pending(&old, slots).await;
         let size = Size::observe(async |database| old.connect(database).await).await;
         old.stop().await?;
-        let record = Record {
-            pending: Some(pending?),
-            warnings: Vec::from_iter(read_skip_note(&self.folder)),
-            ..Record::default()
-        };
+        let record = Record { pending: Some(pending?), warnings: read_warnings(&self.folder), ..Record::default() };
         let size = size?;
         let [old_locks, new_locks] = [data, next].map(|folder| size.render_lock_option(observe_major(folder)));
         let more = [format!("--old-options={options} {old_locks}").into(), format!("--new-options={new_locks}").into()];
@@ -155,6 +181,7 @@ impl Upgrade {
 
     fn validate_slots(&self) -> Result<(), UpgradeError> {
         let slots = observe_logical_slots(&self.volume.data);
+        let slots = slots.map_err(UpgradeError::file("read the replication slots of", &self.volume.data))?;
         if slots.is_empty() || observe_major(&self.volume.data) >= KEEPS_SLOTS {
             return Ok(());
         }

@@ -1,9 +1,15 @@
 //! Loads the schemas into an empty server of the next version, while the cluster serves. pg_upgrade's own check does not do that.
 //!
 //! It uses the same programs and options as pg_upgrade, and only an error of the load itself refuses the upgrade. If anything else is in
-//! its way, or if it would be in the way of a client, it is skipped.
+//! its way, or if it would be in the way of a client, it is skipped. Clients change the schemas meanwhile, so the caller believes only an
+//! error that comes twice.
 
-use std::{ffi::OsStr, path::Path, process::Output, time::Duration};
+use std::{
+    ffi::OsStr,
+    path::{Path, PathBuf},
+    process::Output,
+    time::Duration,
+};
 
 use pgherd_backup::replication::settings::observe_superuser;
 use pgherd_core::postgres::quote::render_conninfo;
@@ -13,6 +19,7 @@ use super::{
     UpgradeError,
     server::{PORT, PrivateServer},
     size::Size,
+    spare::{Shortage, Spare},
 };
 use crate::{
     base::causes::describe_chain,
@@ -35,13 +42,20 @@ const SETTINGS: &str =
 const OF_MACHINE: [&str; 3] = ["53", "57", "58"];
 
 const FREE_LOCKS: &str = "SELECT current_setting('max_locks_per_transaction')::int8 * current_setting('max_connections')::int8 - count(*) FROM pg_locks";
-const WAITING: &str = "SELECT FROM pg_stat_activity client, pg_stat_activity dump \
-    WHERE client.wait_event_type = 'Lock' AND dump.application_name = $1 AND dump.pid = ANY (pg_blocking_pids(client.pid))";
+/// `pg_stat_activity` would collect the statements of all sessions each time.
+const WAITING: &str = "SELECT FROM pg_stat_get_backend_idset() id, unnest(CASE WHEN pg_stat_get_backend_wait_event_type(id) = 'Lock' \
+    THEN pg_blocking_pids(pg_stat_get_backend_pid(id)) END) blocker, pg_stat_get_activity(blocker) dump WHERE dump.application_name = $1";
 
 /// Why a rehearsal has not passed.
 pub(super) enum Outcome {
-    Refused(String),
+    /// With the sentence for the user, and with PostgreSQL's own error.
+    Refused {
+        why: String,
+        error: String,
+    },
     Skipped(String),
+    /// It has ended before the clients would have suffered.
+    GaveWay(Shortage),
 }
 
 impl<E: std::error::Error> From<E> for Outcome {
@@ -70,12 +84,17 @@ pub(super) async fn rehearse(
     next.discard().await.map(|()| outcome)
 }
 
-async fn start_and_load(data: &Path, next: &PrivateServer<'_>, spare_memory: Option<u64>) -> Result<(), Outcome> {
+/// The folder and the port of the serving server's socket. None if it does not run.
+pub(super) fn find_live_socket(data: &Path) -> Option<(PathBuf, u16)> {
     let lock = read_text(&data.join("postmaster.pid"));
     let mut lines = lock.lines().skip(3);
-    let (Some(Ok(port)), Some(sockets)) = (lines.next().map(str::parse), lines.next().map(Path::new)) else {
-        return Err(Outcome::Skipped("the primary was not running".to_owned()));
-    };
+    let port = lines.next()?.parse().ok()?;
+    Some((lines.next()?.into(), port))
+}
+
+async fn start_and_load(data: &Path, next: &PrivateServer<'_>, spare_memory: Option<u64>) -> Result<(), Outcome> {
+    let (sockets, port) = find_live_socket(data).ok_or(Outcome::Skipped("the primary was not running".to_owned()))?;
+    let sockets = sockets.as_path();
     let connect = async |database: &str| Session::connect(sockets, port, database, TIMEOUT).await;
     let size = Size::observe(&connect).await?;
     let rehearsal = Rehearsal { next, live: (sockets, port), watcher: connect("postgres").await? };
@@ -87,16 +106,21 @@ async fn start_and_load(data: &Path, next: &PrivateServer<'_>, spare_memory: Opt
         .iter()
         .map(|row| row.get::<_, i64>(0).max(0).unsigned_abs())
         .sum();
-    let room = observe_room(data).map_or(0, |room| room.free.saturating_sub(4 * wal_bytes));
-    if let Some(why) = find_shortage(&size, free_locks, spare_memory, room) {
+    let room = observe_room(data).map_or(0, |room| room.free);
+    if let Some(why) = find_shortage(&size, free_locks, spare_memory, room.saturating_sub(4 * wal_bytes)) {
         return Err(Outcome::Skipped(why.to_owned()));
     }
     let options = next.configure(&format!("{SETTINGS}min_wal_size = {wal_bytes}B\nmax_wal_size = {wal_bytes}B\n"))?;
     next.start(&format!("-b {options} {}", size.render_lock_option(observe_major(next.data)))).await?;
-    rehearsal.load_all(&size.databases).await
+    let spare = Spare { folder: next.folder.to_owned(), next: next.data.to_owned(), memory: spare_memory, room };
+    tokio::select! {
+        loaded = rehearsal.load_all(&size.databases) => loaded,
+        shortage = spare.await_shortage() => Err(Outcome::GaveWay(shortage)),
+    }
 }
 
-/// The rehearsal may take half of the free locks and of the free room. The needs are generous estimates.
+/// The rehearsal may take half of the free locks and of the free room. These estimates only save an attempt that is
+/// hopeless, because a schema has many more kinds of objects than relations.
 fn find_shortage(size: &Size, free_locks: u64, spare_memory: Option<u64>, room: u64) -> Option<&'static str> {
     if 2 * size.most_tables > free_locks {
         Some("it would have taken too many of the clients' locks (max_locks_per_transaction)")
@@ -159,8 +183,12 @@ impl Rehearsal<'_> {
         }
         let (why, log) = (format!("{what} can't be loaded: {}", describe_errors(&output)), read_text(&self.next.log()));
         let error = log.lines().rfind(|line| line.get(5..).is_some_and(|rest| rest.starts_with(" ERROR:")));
-        let is_of_schema = error.is_some_and(|line| !OF_MACHINE.iter().any(|class| line.starts_with(class)));
-        Err(if is_of_schema { Outcome::Refused(why) } else { Outcome::Skipped(why) })
+        let is_of_schema =
+            |line: &&str| !OF_MACHINE.iter().any(|class| line.starts_with(class)) && !lacks_live_role(line);
+        Err(match error.filter(is_of_schema) {
+            Some(error) => Outcome::Refused { why, error: error.to_owned() },
+            None => Outcome::Skipped(why),
+        })
     }
 
     /// Dropping the future kills the program, and the server then ends its query too.
@@ -182,8 +210,15 @@ impl Rehearsal<'_> {
         ]);
         let first = ["--dbname", &connection];
         let arguments: Vec<&OsStr> = first.iter().chain(more).map(OsStr::new).collect();
-        Ok(self.next.binaries.output(program, &arguments, &[]).await?)
+        Ok(self.next.binaries.output_in(self.next.data, program, &arguments, &[]).await?)
     }
+}
+
+/// The roles are dumped before the databases, so a role that was created in between is missing. A role that is really gone has no name
+/// any more, and pg_dump prints its number.
+fn lacks_live_role(error: &str) -> bool {
+    let role = error.strip_prefix("42704 ERROR:  role \"").and_then(|rest| rest.strip_suffix("\" does not exist"));
+    role.is_some_and(|name| name.parse::<u32>().is_err())
 }
 
 #[cfg(test)]

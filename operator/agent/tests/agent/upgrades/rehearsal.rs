@@ -78,3 +78,53 @@ async fn twenty_thousand_tables_are_upgraded_without_a_rehearsal() {
     assert_eq!(primary.psql("app", "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'").await, "20000");
     primary.terminate().await;
 }
+
+fn read_skip_note(upgrade: &Upgrade) -> String {
+    fs::read_to_string(upgrade.folder.join("rehearsal.skipped")).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_rehearsal_that_grows_gives_way_and_is_not_repeated() {
+    let (_cluster, primary, upgrade) = prepare().await;
+    upgrade.check(Some(160 << 20)).await.unwrap();
+    assert_eq!(read_skip_note(&upgrade), "", "an ordinary schema fits");
+    // No estimate counts functions, and pg_dump holds all their bodies at once.
+    let create = "DO $$ BEGIN FOR n IN 1..120 LOOP \
+        EXECUTE format('CREATE FUNCTION public.f%s() RETURNS int LANGUAGE sql AS %L', n, 'SELECT 1' || repeat(' ', 1 << 20)); END LOOP; END $$";
+    session(&primary, "app").await.execute(create).await.unwrap();
+    for spare_memory in [Some(160 << 20), None] {
+        upgrade.check(spare_memory).await.unwrap();
+        assert!(read_skip_note(&upgrade).contains("too much of the instance's memory"), "{}", read_skip_note(&upgrade));
+    }
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn roles_that_are_created_during_the_rehearsal_refuse_no_upgrade() {
+    let (_cluster, primary, upgrade) = prepare().await;
+    primary.psql("app", "CREATE TABLE t ()").await;
+    let grant =
+        "DO $$ BEGIN EXECUTE format('CREATE ROLE v%s; GRANT SELECT ON public.t TO v%1$s', txid_current()); END $$";
+    check_beside(&primary, &upgrade, grant).await.unwrap();
+    assert!(read_skip_note(&upgrade).contains("not rehearsed"), "{}", read_skip_note(&upgrade));
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_renamed_first_role_is_named_with_statements_that_help() {
+    let (_cluster, primary, upgrade) = prepare().await;
+    // That is what the repair of a demoted superuser with members leaves.
+    let demote = "CREATE ROLE other SUPERUSER LOGIN; CREATE ROLE member IN ROLE postgres; \
+        UPDATE pg_authid SET rolname = 'postgres_10' WHERE oid = 10; UPDATE pg_authid SET rolname = 'postgres' WHERE rolname = 'other'; \
+        UPDATE pg_authid SET rolsuper = false, rolcanlogin = false WHERE oid = 10";
+    session(&primary, "postgres").await.execute(demote).await.unwrap();
+    let Err(UpgradeError::InstallUser { role, remedy }) = upgrade.check(None).await else {
+        panic!("it is not refused")
+    };
+    assert_eq!(role, "postgres_10");
+    session(&primary, "postgres").await.execute(&remedy).await.unwrap();
+    upgrade.check(None).await.unwrap();
+    assert_eq!(ask(&primary, "postgres", "SELECT pg_has_role('member', 'postgres', 'MEMBER')::text").await, "false");
+    primary.terminate().await;
+}

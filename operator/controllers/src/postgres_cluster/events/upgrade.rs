@@ -8,7 +8,7 @@ pub(super) fn decide(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
     let reason = match now.phase {
         UpgradePhase::Refused => "UpgradeRefused",
         UpgradePhase::Failed => "UpgradeFailed",
-        UpgradePhase::Completed => "UpgradeWarning",
+        UpgradePhase::Stopping | UpgradePhase::Completed => "UpgradeWarning",
         _ => return None,
     };
     Some((reason, now.message.clone()?))

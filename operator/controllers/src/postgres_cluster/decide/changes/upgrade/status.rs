@@ -51,6 +51,10 @@ pub(super) fn describe(input: &PlanInput<'_>, step: &InPlaceStep) -> Option<Upgr
             let again = format!("To try again, annotate the PostgresCluster with {}=retry", keys::UPGRADE);
             (UpgradePhase::Failed, Some(format!("{why}; the cluster goes on with the data as it is. {again}")))
         }
+        Some((StepPhase::Stopping, None)) => {
+            let holder = input.observed.holder_pod().and_then(|pod| pod.status());
+            (UpgradePhase::Stopping, holder.and_then(|holder| holder.health.upgrade_losses.clone()))
+        }
         Some((phase, message)) => (name_phase(phase), message),
     };
     Some(new_status(input, version?, phase, message))
