@@ -210,9 +210,8 @@ async fn a_restore_with_standard_tools_changes_only_its_own_folder() {
     reader.fail(&format!("cd cluster\n{start}"), "pgdata");
     assert_eq!(read_settings(), before);
 
-    let count = format!(
-        "psql -XAt -h ~ -p $(sed -n 4p ~/pgdata/postmaster.pid) app -c \"SELECT 'rows:' || count(*) FROM orders\""
-    );
+    let count =
+        "psql -XAt -h ~ -p $(sed -n 4p ~/pgdata/postmaster.pid) app -c \"SELECT 'rows:' || count(*) FROM orders\"";
     let printed = reader.succeed(&format!("{unpack}\n{start}\n{count}\n{stop}"));
     assert!(printed.contains("backup successfully verified") && printed.contains("rows:100"), "{printed}");
 }
