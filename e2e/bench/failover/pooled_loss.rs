@@ -52,7 +52,7 @@ async fn run_once(cluster: &Cluster) -> Result<u64> {
     operators::wait_available().await?;
     let before = cluster.wait_ready(3).await?;
     until("two poolers", TIMEOUT, async || {
-        let serving = cluster.endpoints("b-pooler").await?;
+        let serving = cluster.endpoints("pooler").await?;
         Ok(Polled::done_if(serving.len() == 2, || format!("{serving:?}")))
     })
     .await?;
@@ -61,7 +61,7 @@ async fn run_once(cluster: &Cluster) -> Result<u64> {
     psql(NAMESPACE, &primary, "app", "SET ROLE app; CREATE TABLE IF NOT EXISTS commits (one int)").await?;
     operators::lead_elsewhere(&node).await?;
     let mut pods_left = 0_u32;
-    for pod in cluster.endpoints("b-pooler").await? {
+    for pod in cluster.endpoints("pooler").await? {
         pods_left += u32::from(cluster.node_of(&pod).await? != node);
     }
     let pod = ClientsPod::start(&cluster.client, NAMESPACE, "b", &node).await?;

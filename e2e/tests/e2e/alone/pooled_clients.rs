@@ -62,9 +62,13 @@ async fn meet_all(name: &str, routes: Routes) -> Result<()> {
         let mut wrong = Vec::new();
         for event in Event::ALL {
             let began = Instant::now();
-            let reports = stage.meet(event).await.map_err(|error| format!("{event:?}: {error}"))?;
-            println!("{event:?}, after {} s:\n{}", began.elapsed().as_secs(), comparison::render(&reports));
-            wrong.extend(routes.list_worse(event, &reports));
+            match stage.meet(event).await {
+                Ok(reports) => {
+                    println!("{event:?}, after {} s:\n{}", began.elapsed().as_secs(), comparison::render(&reports));
+                    wrong.extend(routes.list_worse(event, &reports));
+                }
+                Err(error) => wrong.push(format!("{event:?}: {error}")),
+            }
         }
         claim(wrong.is_empty(), || wrong.join("\n"))
     })
@@ -221,6 +225,7 @@ impl Stage {
             self.kubectl(&["wait", &format!("pod/{pod}"), reason, "--timeout=1m"]).await?;
             self.wait_endpoints(1).await?;
             self.cluster.wait_condition("PrimaryAvailable", "True").await?;
+            self.wait_keepalives().await?;
             self.finish(Event::PoolerLost).await
         })
         .await?;
@@ -228,9 +233,16 @@ impl Stage {
         Ok(reports)
     }
 
+    /// Keepalives can't end a connection on which a statement is under way, so the idle clients get time to notice the loss first.
+    async fn wait_keepalives(&self) -> Result<()> {
+        let is_clock = |it: &Report| it.service == "c-rw" && it.habit == Habit::Steady && it.fate == Fate::Running;
+        let now = self.pod.reports().await?.into_iter().find(is_clock).map_or(0, |clock| clock.transactions);
+        self.wait("the keepalives", |it| !is_clock(it) || it.transactions >= now + LONG_TIME / 2).await.map(drop)
+    }
+
     async fn wait_endpoints(&self, count: usize) -> Result<()> {
         until(&format!("{count} poolers in the Service"), TIMEOUT, async || {
-            let serving = self.cluster.endpoints("c-pooler").await?;
+            let serving = self.cluster.endpoints("pooler").await?;
             Ok(Polled::done_if(serving.len() == count, || format!("{serving:?}")))
         })
         .await

@@ -35,9 +35,8 @@ names() {
 
 # hold NAME COUNT: opens sessions that each run one statement and stay, also after this script has ended.
 hold() {
-  for _ in $(seq "$2"); do
-    PGAPPNAME=$1 setsid psql -Xqc 'SELECT pg_sleep(600)' </dev/null &>/dev/null &
-  done
+  echo 'SELECT pg_sleep(600)' >/tmp/hold.sql
+  PGAPPNAME=$1 setsid pgbench -n -t 1 -c "$2" -f /tmp/hold.sql </dev/null &>/dev/null &
 }
 
 # Changes the search_path in each of many transactions.

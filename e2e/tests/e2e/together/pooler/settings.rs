@@ -42,7 +42,11 @@ async fn a_refused_setting_is_named_and_later_pods_start_with_the_last_accepted_
         let read = ["exec", "deployment/c-pooler", "-c", "pgbouncer", "--", "cat", "/run/pgherd/pooler/pgbouncer.ini"];
         let settings = kubectl(namespace, &read).await?;
         claim(settings.contains("query_wait_timeout = 77\n") && !settings.contains("\npool_size"), || settings.clone())?;
-        let verify = format!("echo '{ca}' >/tmp/ca; PGSSLMODE=verify-full PGSSLROOTCERT=/tmp/ca sql -h c-pooler.{namespace}.svc -c ''");
+        // The CA is an intermediate one, which libpq does not trust without its root.
+        let verify = format!(
+            "echo '{ca}' >/tmp/ca; sql -c '' && openssl s_client -starttls postgres -connect c-pooler:5432 -CAfile /tmp/ca -partial_chain \
+             -verify_return_error -verify_hostname c-pooler.{namespace}.svc </dev/null"
+        );
         until("a client that verifies the pooler", TIMEOUT / 10, async || Ok(Polled::Done(clients.call(&verify).await?))).await?;
         claim(clients.call("PGSSLMODE=disable sql -c ''").await.is_err(), || "a client got in without TLS".to_owned())?;
 
