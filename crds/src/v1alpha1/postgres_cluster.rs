@@ -7,6 +7,7 @@ mod deletion;
 mod migration;
 mod mirror;
 mod monitoring;
+mod moving_in;
 mod network_policy;
 mod phases;
 mod platform;
@@ -36,6 +37,10 @@ pub use self::{
     migration::{Migration, MigrationSource, MigrationStatus, WritesGo},
     mirror::{Mirror, MirrorStatus},
     monitoring::{Monitoring, QueriesSource},
+    moving_in::{
+        ClientLockout, FormerServerState, FormerServerStatus, LockoutCause, OutsideReplicaState, OutsideReplicaStatus,
+        SettingToRaise, WayBackStatus,
+    },
     network_policy::{AddressBlock, NetworkClient, NetworkPolicySettings},
     phases::{
         CaPhase, MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, StandbyPhase, SwitchoverPhase,

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{PostgresClusterSpec, StandbyPhase};
+use super::{ClientLockout, FormerServerStatus, PostgresClusterSpec, StandbyPhase, WayBackStatus};
 
 /// The recovery does not end. The instances keep replaying the source's WAL, and serve reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -66,6 +66,15 @@ pub struct StandbyStatus {
     /// With `from.connectionSecretRef`: what will be different from the source after the promotion.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<String>,
+    /// With `from.connectionSecretRef`: the source's clients that the promotion would lock out. They don't block it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lockouts: Vec<ClientLockout>,
+    /// With `from.connectionSecretRef`: whether the source could follow this cluster after the promotion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub way_back: Option<WayBackStatus>,
+    /// After the promotion, while the spec has `from.connectionSecretRef` and instances run: what has become of that server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_server: Option<FormerServerStatus>,
     /// The Backup that was made right after the promotion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,

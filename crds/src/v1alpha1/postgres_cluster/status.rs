@@ -108,6 +108,9 @@ pub struct PostgresClusterStatus {
     /// The token of a retired cluster, for `promote.handover` of its standby. It is not a secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<String>,
+    /// With `spec.outsideReplica`: how far that replica has replayed. A standby has this only after its promotion.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outside_replica: Option<super::OutsideReplicaStatus>,
     /// With `outsideReplica` and no instances: the WAL position of the checkpoint with which the last primary has stopped cleanly. A
     /// replica that has replayed this record has every commit.
     #[serde(default, skip_serializing_if = "Option::is_none")]

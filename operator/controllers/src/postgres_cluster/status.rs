@@ -100,6 +100,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         recovery: recovery::build_recovery(&input, now),
         recovery_advanced_at: recovery::find_advance(&input, &members),
         standby: standby::build_standby(&input),
+        outside_replica: published.outside_replica.clone(),
         shutdown_checkpoint: standby::build_shutdown_checkpoint(&input),
         handover: standby::build_handover(&input),
         restore,

@@ -34,6 +34,7 @@ impl InstanceStatus {
             };
         }
         steady.health.lag = steady.health.lag.map(ReplicaLag::coarse);
+        steady.health.outside_replica = steady.health.outside_replica.map(super::OutsideReplicaReport::coarse);
         steady.health.stopped_ms = None;
         let archive = &mut steady.archive;
         archive.last_archived.iter_mut().for_each(String::clear);
@@ -54,7 +55,8 @@ mod tests {
         let mut status = json!({"pod": "a", "podUid": "u", "bootNonce": "n", "phase": "Replica", "postgresUp": true,
             "isPrimary": false, "term": 1, "sealedTerm": 1, "receivedLsn": "0/1", "volume": {"size": 100, "free": 22},
             "receiver": {"streaming": true, "silentMs": 1, "upstream": "b"}, "archive": {"lastArchived": "1", "lastError": null},
-            "health": {"lag": {"ms": 0, "standingMs": 0, "isStalled": false}, "checksumFailures": 0},
+            "health": {"lag": {"ms": 0, "standingMs": 0, "isStalled": false}, "checksumFailures": 0,
+                "outsideReplica": {"connected": {"replayed": "0/1", "walEnd": "0/1", "isStalled": false}}},
             "standbys": [{"member": "m", "state": "streaming", "flushLsn": "0/1", "replayLsn": "0/1"}]});
         *status.pointer_mut(pointer).unwrap() = value;
         serde_json::from_value::<InstanceStatus>(status).unwrap().digest()
@@ -72,6 +74,9 @@ mod tests {
             ("/health/lag/standingMs", json!(4_999), false),
             ("/health/lag/ms", json!(5_000), true),
             ("/health/lag/isStalled", json!(true), true),
+            ("/health/outsideReplica/connected/replayed", json!("0/2"), false),
+            ("/health/outsideReplica/connected/walEnd", json!("0/2"), false),
+            ("/health/outsideReplica/connected/isStalled", json!(true), true),
             ("/health/checksumFailures", json!(1), true),
             ("/volume/free", json!(19), true),
             ("/archive/lastError", json!("denied"), true),

@@ -72,6 +72,9 @@ pub struct Health {
     /// The client that has posed as an instance last, if that was within the last ten minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub foreign_voter: Option<String>,
+    /// On a primary with `spec.outsideReplica`. None from agents up to 0.10.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub outside_replica: Option<super::OutsideReplicaReport>,
     /// The last time that the agent restored pgherd's own roles and grants.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_repair: Option<Incident>,

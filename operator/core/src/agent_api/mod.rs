@@ -9,6 +9,7 @@ mod health;
 mod initdb;
 mod migration;
 mod monitoring;
+mod moving_in;
 pub mod paths;
 mod pooler;
 mod pooler_status;
@@ -44,6 +45,10 @@ pub use health::{
 pub use initdb::InitdbOptions;
 pub use migration::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess};
 pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
+pub use moving_in::{
+    CLIENTS_PATH, ClientsQuestion, ClientsReport, FORMER_SERVER_PATH, FormerHost, FormerServerQuestion, HostAnswer,
+    OutsideReplicaReport, PlainClients, SOURCE_QUESTION_TIMEOUT, WayBack,
+};
 pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers, PoolerTarget, RESET_ALWAYS, lets_clients_change_roles};
 pub use pooler_status::{
     POOLER_STATUS_PATH, ParameterFault, ParameterRecord, PoolName, PoolerStatus, REACH_PATH, Reach, RefusedParameter,

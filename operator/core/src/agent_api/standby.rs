@@ -78,7 +78,7 @@ pub struct FollowerStatus {
     pub readiness: Option<Readiness>,
 }
 
-/// What a promotion would change. Each entry is a sentence.
+/// What a promotion would change. Each entry of the lists is a sentence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Readiness {
@@ -86,6 +86,9 @@ pub struct Readiness {
     pub obstacles: Vec<String>,
     /// These don't.
     pub differences: Vec<String>,
+    /// None from agents up to 0.10.0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub way_back: Option<super::WayBack>,
 }
 
 /// What the volume of a follower holds.

@@ -42,14 +42,13 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
         .filter(|(it, _)| known.phase == StandbyPhase::Following || !is_behind(it));
     Some(match furthest {
         Some((Reached { timeline, lsn, time }, system_id)) => StandbyStatus {
-            phase: known.phase,
             reached_time: Some(time.to_string()),
             reached_lsn: Some(lsn.to_string()),
             timeline: Some(timeline.0),
-            system_id: system_id.clone().or(known.system_id),
+            system_id: system_id.clone().or(known.system_id.clone()),
             lag_bytes: source_lsn.and_then(|end| i64::try_from(end.bytes_since(lsn)).ok()),
-            differences: known.differences,
             backup: None,
+            ..known
         },
         None => StandbyStatus { lag_bytes: None, ..known },
     })

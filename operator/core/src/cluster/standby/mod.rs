@@ -4,5 +4,8 @@
 pub mod choice;
 pub mod demand;
 pub mod following;
+pub mod former_server;
+pub mod outside_replica;
+pub mod plain_rules;
 pub mod server;
 pub mod shutdown_proof;

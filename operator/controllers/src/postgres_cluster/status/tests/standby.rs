@@ -95,7 +95,7 @@ fn an_instance_that_has_replayed_all_that_it_has_fetched_claims_no_lag() {
 #[test]
 fn a_standby_of_a_server_is_ready_to_take_over_only_when_it_is_checked_close_and_without_obstacles() {
     let spec = "{instances: 1, storage: {size: 1Gi}, bootstrap: {recovery: {from: {connectionSecretRef: {name: old}}, target: {standby: {}}}}}";
-    let with = |obstacles: Vec<String>| Some(Readiness { obstacles, differences: Vec::new() });
+    let with = |obstacles: Vec<String>| Some(Readiness { obstacles, ..Readiness::default() });
     for (readiness, source_lsn, expected) in [
         (with(Vec::new()), 5, "ReadyToTakeOver"),
         (with(Vec::new()), 1 << 30, "Waiting"),

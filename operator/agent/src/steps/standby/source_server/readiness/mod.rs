@@ -64,11 +64,11 @@ async fn check(agent: &Agent) -> Result<Readiness, StepError> {
                 "pgherd needs the superuser postgres and the database postgres: {}",
                 explain_refusal(&error, said)
             );
-            return Ok(Readiness { obstacles: vec![why + &remedy.unwrap_or_default()], differences: Vec::new() });
+            return Ok(Readiness { obstacles: vec![why + &remedy.unwrap_or_default()], ..Readiness::default() });
         }
     };
     let source = SourceFiles::read_kept(&agent.layout.pgdata)?;
-    let mut found = Readiness { obstacles: Vec::new(), differences: find_differences(agent, &source).await? };
+    let mut found = Readiness { differences: find_differences(agent, &source).await?, ..Readiness::default() };
     catalog::check(agent, &session, &mut found).await?;
     settings::check(agent, &source.shown.unwrap_or_default(), &mut found.differences).await?;
     Ok(found)
