@@ -3,10 +3,11 @@
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
+use pgherd_core::cluster::standby::plain_rules::list_plain_rules;
 use pgherd_core::postgres::{
     conf_file::merge_conf,
     fitting::fit_defaults,
-    hba::render_hba,
+    hba::{Admitted, render_hba},
     inherited::{INHERITED, OWN_HEADER, inherit},
     quote::quote_identifier,
     source::{Known, find_lost_entries, find_lost_settings, select_changed, select_users_part},
@@ -43,7 +44,7 @@ pub(crate) const KEPT_SOURCE_FILES: &str = "pgherd.source-settings.json";
 pub struct SourceFiles {
     conf: String,
     auto_conf: String,
-    hba: String,
+    pub(crate) hba: String,
     /// What a running source has shown. It takes the place of the two files, which may lie elsewhere or include others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) shown: Option<BTreeMap<String, String>>,
@@ -111,16 +112,20 @@ pub async fn find_differences(agent: &Agent, source: &SourceFiles) -> Result<Vec
             "the data came without postgresql.conf, so its settings are not known: set {names} in spec.postgresql.parameters as they were"
         ));
     }
-    let entries = find_lost_entries(
-        &source.hba,
-        &render_hba(&config.hba, observe_major(&agent.layout.pgdata), config.admitted()),
-    );
+    let is_running = source.shown.is_some();
+    // An entry that differs only by TLS has another remedy, which follows.
+    let own = [config.admitted(), Admitted { plain: is_running || config.plain_clients, ..config.admitted() }]
+        .map(|admitted| render_hba(&config.hba, observe_major(&agent.layout.pgdata), admitted));
+    let entries = find_lost_entries(&source.hba, &own.concat());
     tell(
         &mut found,
         "entries of pg_hba.conf that were not taken over (add what you need to spec.postgresql.pgHba)",
         &entries,
     );
-    if source.shown.is_some() && source.hba.is_empty() {
+    let plain = list_plain_rules(&source.hba).filter(|_| is_running && !config.plain_clients).unwrap_or_default();
+    let what = "entries of pg_hba.conf that admit clients without TLS (this cluster refuses such clients, unless you set spec.tls.mode: Optional)";
+    tell(&mut found, what, &plain);
+    if is_running && source.hba.is_empty() {
         found.push("the source's pg_hba.conf lies outside its data directory, so compare it with spec.postgresql.pgHba yourself".to_owned());
     }
     if source.is_foreign() {

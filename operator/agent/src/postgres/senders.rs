@@ -10,7 +10,9 @@ use nix::{
     unistd::Pid,
 };
 use pgherd_core::{
-    agent_api::REPLICATION_ROLE, cluster::quorum::parse_receiver_name, postgres::conf::REPLICA_TIMEOUT_SECONDS,
+    agent_api::REPLICATION_ROLE,
+    cluster::quorum::parse_receiver_name,
+    postgres::{conf::REPLICA_TIMEOUT_SECONDS, lsn::Lsn},
 };
 use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::Row;
@@ -42,7 +44,8 @@ const WITHOUT_SLOT: &str = "SELECT pid, application_name FROM pg_stat_replicatio
 pub(super) const FOREIGN_SENDERS: &str = "SELECT pid, usename::text, coalesce(host(client_addr), 'this pod'), \
     EXISTS (SELECT FROM pg_stat_get_activity(sender.pid) WHERE datid IS NULL), \
     sync_priority > 0 OR EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'physical' \
-        AND NOT temporary AND starts_with(slot_name, 'pgherd_')) \
+        AND NOT temporary AND starts_with(slot_name, 'pgherd_')), \
+    coalesce(state IN ('catchup', 'streaming', 'stopping'), false), replay_lsn::text \
     FROM pg_stat_replication sender WHERE usename <> 'pgherd_replication'";
 
 /// A WAL sender whose client is none of pgherd's.
@@ -54,12 +57,25 @@ pub struct ForeignSender {
     pub is_physical: bool,
     /// It has the name of a voter, or uses the slot of an instance.
     pub poses_as_instance: bool,
+    /// It sends WAL. The other senders only answer questions, or send a copy.
+    pub is_streaming: bool,
+    /// How far its client says that it has replayed.
+    pub replayed: Option<Lsn>,
 }
 
 impl ForeignSender {
     pub(super) fn read(row: &Row) -> Self {
         let poses_as_instance = row.get::<_, Option<bool>>(4) == Some(true);
-        Self { pid: row.get(0), role: row.get(1), address: row.get(2), is_physical: row.get(3), poses_as_instance }
+        let replayed = row.get::<_, Option<&str>>(6).and_then(|lsn| lsn.parse().ok());
+        Self {
+            pid: row.get(0),
+            role: row.get(1),
+            address: row.get(2),
+            is_physical: row.get(3),
+            poses_as_instance,
+            is_streaming: row.get(5),
+            replayed,
+        }
     }
 }
 

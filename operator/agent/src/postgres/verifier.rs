@@ -12,6 +12,11 @@ pub(crate) fn choose_verifier(known: Option<&str>, password: &str) -> Option<Str
     (!is_kept).then(|| postgres_protocol::password::scram_sha_256(password.as_bytes()))
 }
 
+/// Whether the role logs in with this password, if PostgreSQL has `stored` for it. That may also be an MD5 hash.
+pub(crate) fn is_stored_as(stored: &str, role: &str, password: &str) -> bool {
+    is_verifier_of(stored, password.as_bytes()) || stored == postgres_protocol::password::md5(password.as_bytes(), role)
+}
+
 /// It has the form in which PostgreSQL stores a password.
 pub(crate) fn is_hash(text: &str) -> bool {
     let is_digest = |rest: &str| rest.len() == 32 && rest.bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use pgherd_backup::replication::{ConnectOptions, ReplicationClient, WalSlot};
 use pgherd_core::postgres::lsn::Lsn;
-use tokio::sync::{Mutex, watch};
+use tokio::{
+    sync::{Mutex, watch},
+    time::Instant,
+};
 
 use crate::postgres::source_server::{SourceError, SourceServer};
 
@@ -16,6 +19,18 @@ pub struct SourceLink {
     pub(crate) found: watch::Sender<Option<Result<Approval, SourceError>>>,
     /// The source's settings, if they were read since a step has last stored them.
     pub(crate) settings: watch::Sender<Option<BTreeMap<String, String>>>,
+    pub(crate) clients: Mutex<SeenClients>,
+}
+
+/// What the source has shown of its sessions.
+#[derive(Default)]
+pub(crate) struct SeenClients {
+    /// When each role has last had a session without TLS in each database.
+    pub(crate) plain: BTreeMap<(String, String), Instant>,
+    /// None unless it has shown them.
+    pub(crate) offers_tls: Option<bool>,
+    /// When it has last refused the login an ordinary session.
+    pub(crate) refused_at: Option<Instant>,
 }
 
 /// A primary from which this instance may stream.

@@ -33,7 +33,7 @@ pub(super) async fn keep_ending(agent: &Agent) {
     loop {
         sleep(LOOK_EVERY).await;
         let senders = agent.server.sample().map(|sample| sample.foreign_senders).unwrap_or_default();
-        for ForeignSender { pid, role, address, is_physical, poses_as_instance } in senders {
+        for ForeignSender { pid, role, address, is_physical, poses_as_instance, .. } in senders {
             let is_admitted =
                 !is_physical || agent.config().outside_replica.as_ref().is_some_and(|login| login.role == role);
             if poses_as_instance || !is_admitted {

@@ -7,6 +7,7 @@ pub mod checksums;
 mod cleanup;
 mod extension_uses;
 mod foreign_senders;
+mod outside_replica;
 pub(crate) mod own_access;
 pub mod own_roles;
 pub mod replay;
@@ -47,6 +48,7 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         silent_replicas::keep_disconnecting(&agent),
         foreign_senders::keep_ending(&agent),
         foreign_senders::keep_room(&agent),
+        outside_replica::keep_reporting(&agent),
         slot_copies::keep_refreshing(&agent),
         slow_resets::keep_reporting(&agent),
         tablespaces::keep_reporting(&agent),

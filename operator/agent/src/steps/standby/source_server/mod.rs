@@ -8,9 +8,13 @@
 //! | `follow` | points PostgreSQL's WAL receiver at that primary |
 //! | `readiness` | finds what a promotion would break or change |
 //! | `proof` | judges `promote.controlData` |
+//! | `clients` | finds the clients that a promotion would lock out |
+//! | `former` | asks the source's hosts after the promotion |
 
+pub mod clients;
 pub(super) mod copy;
 pub(super) mod follow;
+pub mod former;
 pub mod link;
 pub(super) mod proof;
 pub mod readiness;
@@ -19,12 +23,32 @@ use pgherd_core::agent_api::{Trouble, TroubleKind};
 
 use super::follow::show_trouble;
 use crate::{
-    postgres::source_server::{SourceError, SourceServer},
+    postgres::{
+        source_server::{SourceError, SourceServer},
+        sql::SqlError,
+    },
     state::{agent::Agent, error::StepError},
 };
 
 /// The beginning of the names of the temporary slots.
 const SLOT_PREFIX: &str = "pgherd_follower";
+
+/// Why the operator gets no answer about the source.
+#[derive(Debug, thiserror::Error)]
+pub enum QuestionError {
+    #[error("this instance is not the primary")]
+    NotPrimary,
+    #[error("this instance does not follow a running server")]
+    NotFollowing,
+    #[error(transparent)]
+    Source(#[from] SourceError),
+    #[error(transparent)]
+    Sql(#[from] SqlError),
+    #[error(transparent)]
+    Files(#[from] StepError),
+    #[error("failed to compare the passwords")]
+    Comparison(#[from] tokio::task::JoinError),
+}
 
 fn read_server(agent: &Agent) -> Result<SourceServer, SourceError> {
     let config = agent.config();

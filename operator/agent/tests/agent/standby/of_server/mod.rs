@@ -1,6 +1,8 @@
 //! A standby whose source is a running server that pgherd has not made.
 
+mod clients;
 mod debian;
+mod former;
 mod guest;
 mod logins;
 mod patroni;

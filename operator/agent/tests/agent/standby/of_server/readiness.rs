@@ -37,7 +37,8 @@ async fn each_difference_is_named_and_none_blocks() {
 
     fs::write(old.data().join("patroni.dynamic.json"), "{}").unwrap();
     old.sql(
-        "GRANT pg_read_all_settings TO mover; CREATE UNLOGGED TABLE cache (); CREATE ROLE old LOGIN PASSWORD 'md5d41d8cd98f00b204e9800998ecf8427e'; \
+        "CREATE ROLE exporter LOGIN IN ROLE pg_monitor; CREATE ROLE of_pooler LOGIN; CREATE ROLE team IN ROLE pg_monitor; \
+         GRANT pg_read_all_settings TO mover; CREATE UNLOGGED TABLE cache (); CREATE ROLE old LOGIN PASSWORD 'md5d41d8cd98f00b204e9800998ecf8427e'; \
          CREATE SUBSCRIPTION feed CONNECTION 'host=/nowhere' PUBLICATION p WITH (connect = false); ALTER SUBSCRIPTION feed ENABLE",
     );
     for (name, value) in [
@@ -56,6 +57,8 @@ async fn each_difference_is_named_and_none_blocks() {
         "shared_preload_libraries = auto_explain",
         "parameters: max_connections = 150",
         "MD5: old",
+        "needs): exporter; mover\n",
+        "needs it): exporter; of_pooler\n",
         "empty: public.cache in postgres",
         "disables: feed",
         "slots are not copied",

@@ -2,31 +2,48 @@
 
 use std::{fs, process::Command, time::Duration};
 
-use pgherd_core::{agent_api::ReplicaLogin, cluster::quorum::NO_VOTER, postgres::shutdown::Shutdown};
+use pgherd_core::{
+    agent_api::{OutsideReplicaReport, ReplicaLogin, WayBack},
+    cluster::quorum::NO_VOTER,
+    postgres::shutdown::Shutdown,
+};
 use pgherd_test_kit::{postgres::run, wait_until};
 
 use super::{COUNT, INSERT, PASSWORD, Site, debian::Debian, read_control_data};
-use crate::support::{
-    Instance,
-    takeover::{wait_for, wake},
+use crate::{
+    standby::site::follower,
+    support::{
+        Instance,
+        takeover::{wait_for, wake, written},
+    },
 };
 
 const STREAMS: &str = "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')";
 
-async fn move_in_and_follow() -> (Debian, Site, Instance) {
+async fn follow_with_way_back() -> (Debian, Site, Instance) {
     let old = Debian::start();
     let mut site = old.standby(1).await;
     site.cluster.config.outside_replica = Some(ReplicaLogin { role: "mover".to_owned(), address: None });
     let one = site.start(0);
     old.wait_level(&one).await;
-    site.take_over(&[&one], old.stop()).await;
-    let (port, password) = (one.agent.layout.postgres_port, PASSWORD.replace('\'', "''"));
+    (old, site, one)
+}
+
+/// Starts the former server as a replica, with these further settings.
+fn follow(old: &Debian, primary: &Instance, settings: &str) {
+    let (port, password) = (primary.agent.layout.postgres_port, PASSWORD.replace('\'', "''"));
     let settings = format!(
-        "max_wal_senders = 20\nwal_retrieve_retry_interval = 1s\nprimary_conninfo = 'host=localhost port={port} user=mover password={password}'\n"
+        "{settings}\nwal_retrieve_retry_interval = 1s\nprimary_conninfo = 'host=localhost port={port} user=mover password={password}'\n"
     );
     fs::write(old.etc().join("conf.d/follow.conf"), settings).unwrap();
     fs::write(old.data().join("standby.signal"), "").unwrap();
     old.control("start");
+}
+
+pub(super) async fn move_in_and_follow() -> (Debian, Site, Instance) {
+    let (old, mut site, one) = follow_with_way_back().await;
+    site.take_over(&[&one], old.stop()).await;
+    follow(&old, &one, "max_wal_senders = 20");
     one.psql("postgres", INSERT).await;
     old.wait(&format!("({COUNT}) = 10")).await;
     (old, site, one)
@@ -56,6 +73,65 @@ async fn stop_with_lag(old: &Debian, primary: Instance, lag: Option<Duration>) -
     }
     old.wait(&format!("NOT {STREAMS}")).await;
     format!("pg_last_wal_replay_lsn() - '{}' BETWEEN 1 AND 200", read_stop().unwrap().checkpoint)
+}
+
+async fn wait_way_back(instance: &Instance, expected: &WayBack) {
+    let found = |status: &_| follower(status).readiness.and_then(|found| found.way_back);
+    wait_for(instance, &format!("{expected:?}"), |status| found(status).as_ref() == Some(expected)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_source_that_has_raised_the_named_settings_replays_after_the_promotion() {
+    let (old, mut site, one) = follow_with_way_back().await;
+    site.cluster.config.parameters.insert("max_locks_per_transaction".to_owned(), "300".to_owned());
+    site.cluster.config.outside_replica = Some(ReplicaLogin { role: "nobody".to_owned(), address: None });
+    site.deliver(&[&one]);
+    let low = [("max_locks_per_transaction", 300), ("max_wal_senders", 20)];
+    let present = |name| old.sql(&format!("SHOW {name}")).parse().unwrap();
+    let low_settings = low.map(|(name, needed)| (name.to_owned(), (present(name), needed))).into();
+    wait_way_back(&one, &WayBack { low_settings, unfit_role: Some("nobody".to_owned()) }).await;
+
+    for (name, needed) in low {
+        old.set(name, &needed.to_string());
+    }
+    old.control("restart");
+    site.cluster.config.outside_replica = Some(ReplicaLogin { role: "mover".to_owned(), address: None });
+    site.deliver(&[&one]);
+    wait_way_back(&one, &WayBack::default()).await;
+    old.wait_level(&one).await;
+    site.take_over(&[&one], old.stop()).await;
+    wait_for(&one, "absent", |status| status.health.outside_replica == Some(OutsideReplicaReport::Absent)).await;
+    follow(&old, &one, "");
+    one.psql("postgres", INSERT).await;
+    let end = Some(written(&one).await);
+    wait_for(&one, "replayed", |status| {
+        matches!(status.health.outside_replica, Some(OutsideReplicaReport::Connected { replayed, is_stalled: false, .. }) if replayed >= end)
+    })
+    .await;
+    assert_eq!(old.sql(COUNT), "10");
+    one.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_source_with_too_few_senders_streams_and_is_reported_as_stalled() {
+    let (old, mut site, one) = follow_with_way_back().await;
+    site.take_over(&[&one], old.stop()).await;
+    follow(&old, &one, "");
+    one.psql("postgres", INSERT).await;
+    let wait_stalled = async |expected| {
+        let has_state =
+            |report| matches!(report, OutsideReplicaReport::Connected { is_stalled, .. } if is_stalled == expected);
+        wait_for(&one, "connected", |status| status.health.outside_replica.is_some_and(has_state)).await;
+    };
+    wait_stalled(true).await;
+    assert_eq!(old.sql(&format!("SELECT {STREAMS}, ({COUNT})")), "t|0");
+    old.set("max_wal_senders", "20");
+    old.control("restart");
+    old.wait(&format!("({COUNT}) = 10")).await;
+    wait_stalled(false).await;
+    one.terminate().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,7 +3,7 @@
 use pgherd_core::agent_api::Readiness;
 use tokio_postgres::error::SqlState;
 
-use super::TIMEOUT;
+use super::{super::clients::PASSWORDS, TIMEOUT};
 use crate::{
     observe::differences::tell,
     postgres::{
@@ -11,23 +11,28 @@ use crate::{
         roles::read_app_credentials,
         sort_order::list_databases,
         sql::{Session, SqlError},
-        verifier::choose_verifier,
+        verifier::is_stored_as,
     },
     state::agent::Agent,
 };
+use pgherd_core::moving::facts;
 
 /// Each query lists the names for its sentence.
-const DIFFERENCES: [(&str, &str); 2] = [
+const DIFFERENCES: [(&str, &str); 3] = [
     (
         "subscriptions that the promotion disables",
         "SELECT subname::text FROM pg_subscription WHERE subenabled ORDER BY 1",
     ),
     (
         "privileged roles that can still log in (drop those that only the old setup needs)",
-        "SELECT rolname::text FROM pg_roles WHERE rolcanlogin AND (rolsuper OR rolreplication) AND rolname !~ '^(postgres$|pgherd_)' ORDER BY 1",
+        "SELECT rolname::text FROM pg_roles WHERE rolcanlogin AND rolname !~ '^(postgres$|pgherd_)' \
+         AND (rolsuper OR rolreplication OR pg_has_role(oid, 'pg_read_all_stats', 'MEMBER')) ORDER BY 1",
+    ),
+    (
+        "roles without a password, which only a certificate can let in (give each a password, or drop it if only the old setup needs it)",
+        "SELECT rolname::text FROM pg_authid WHERE rolcanlogin AND rolname !~ '^(postgres$|pgherd_)' AND rolpassword IS NULL ORDER BY 1",
     ),
 ];
-const PASSWORDS: &str = "SELECT rolname::text, rolpassword FROM pg_authid WHERE rolname::text = ANY($1) AND rolpassword IS NOT NULL ORDER BY 1";
 const NO_CHECKSUMS: &str = "SELECT WHERE current_setting('data_checksums') = 'off'";
 
 pub(super) async fn check(agent: &Agent, session: &Session, found: &mut Readiness) -> Result<(), SqlError> {
@@ -53,7 +58,12 @@ async fn check_databases(agent: &Agent, session: &Session, found: &mut Readiness
         let ask = async {
             Session::connect_own(&agent.layout, &database, TIMEOUT)
                 .await?
-                .query(include_str!("database.sql"), &[])
+                .query(
+                    &include_str!("database.sql")
+                        .replace(":extensions", facts::EXTENSIONS)
+                        .replace(":unlogged", facts::UNLOGGED),
+                    &[],
+                )
                 .await
         };
         match ask.await {
@@ -105,7 +115,7 @@ async fn list_replaced_passwords(agent: &Agent, session: &Session) -> Result<Vec
     let app = read_app_credentials(&agent.layout, &config).ok().flatten().map(|app| app.role());
     let stays = |name: &str, verifier: &str| {
         let password = app.as_ref().filter(|app| app.name == name).and_then(|app| app.password.as_deref());
-        password.is_some_and(|password| choose_verifier(Some(verifier), password).is_none())
+        password.is_some_and(|password| is_stored_as(verifier, name, password))
     };
     Ok(session
         .query(PASSWORDS, &[&generated])

@@ -25,5 +25,5 @@ SELECT
         ) AS sample
         WHERE bounds <> ARRAY(SELECT bound FROM unnest(bounds) AS bound ORDER BY bound COLLATE "default") LIMIT 1
     ) AS sort_orders,
-    ARRAY(SELECT extname::text FROM pg_extension WHERE extname NOT IN (SELECT name FROM pg_available_extensions) ORDER BY 1) AS extensions,
-    ARRAY(SELECT oid::regclass::text FROM pg_class WHERE relpersistence = 'u' AND relkind IN ('r', 'S') ORDER BY 1 LIMIT 100) AS unlogged
+    ARRAY(SELECT name FROM (:extensions) it WHERE name NOT IN (SELECT name::text FROM pg_available_extensions) ORDER BY 1) AS extensions,
+    ARRAY(SELECT name FROM (:unlogged) it ORDER BY 1 LIMIT 100) AS unlogged

@@ -2,6 +2,7 @@
 
 mod catalog;
 mod settings;
+mod way_back;
 
 use std::{sync::Arc, time::Duration};
 
@@ -30,7 +31,9 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         sleep(TICK).await;
         // Clients wait once `promote` is set, so that change alone starts no check.
         let config = agent.config();
-        let basis = (config.source_server().cloned(), config.parameters.clone(), agent.server.postgres.generation());
+        let access = (config.hba.clone(), config.plain_clients, config.outside_replica.clone());
+        let basis =
+            (config.source_server().cloned(), config.parameters.clone(), access, agent.server.postgres.generation());
         let is_recent = last.as_ref().is_some_and(|(known, due)| *known == basis && Instant::now() < *due);
         if is_recent || !is_following(&agent) || agent.server.postgres.log().recovery().consistent_at.is_none() {
             continue;
@@ -49,7 +52,7 @@ pub async fn keep_checking(agent: Arc<Agent>) {
     }
 }
 
-fn is_following(agent: &Agent) -> bool {
+pub(super) fn is_following(agent: &Agent) -> bool {
     agent.server.role().is_some()
         && agent.board.status().follower.is_some_and(|follower| follower.stage == FollowerStage::Following)
 }
@@ -71,6 +74,7 @@ async fn check(agent: &Agent) -> Result<Readiness, StepError> {
     let mut found = Readiness { differences: find_differences(agent, &source).await?, ..Readiness::default() };
     catalog::check(agent, &session, &mut found).await?;
     settings::check(agent, &source.shown.unwrap_or_default(), &mut found.differences).await?;
+    found.way_back = Some(way_back::check(agent, &session).await?);
     Ok(found)
 }
 
