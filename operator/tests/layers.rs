@@ -74,8 +74,17 @@ fn each_folder_of_the_agent_imports_only_those_above_it_in_its_table() {
 
 #[test]
 fn the_shared_modules_and_the_controller_of_clusters_import_no_other_controller() {
-    let others =
-        ["backup", "backup_schedule", "maintenance", "migration", "mirror", "missing_backup", "roles", "scripts"];
+    let others = [
+        "backup",
+        "backup_schedule",
+        "maintenance",
+        "migration",
+        "mirror",
+        "missing_backup",
+        "roles",
+        "scripts",
+        "source_server",
+    ];
     assert_eq!(find_violations("controllers/src", "postgres_cluster", &others).unwrap(), [""; 0]);
     let all = [others.as_slice(), &["postgres_cluster"]].concat();
     for module in ["context", "job_api", "kubernetes", "pod", "telemetry"] {

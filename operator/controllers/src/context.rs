@@ -7,6 +7,7 @@ pub mod migrations;
 pub mod mirrors;
 pub mod roles;
 pub mod scripts;
+pub mod sources;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,7 +19,9 @@ use jiff::SignedDuration;
 use k8s_openapi::NamespaceResourceScope;
 use kube::{Api, Resource, ResourceExt};
 
-use self::{migrations::MigrationBook, mirrors::MirrorBook, roles::RolesBook, scripts::ScriptsBook};
+use self::{
+    migrations::MigrationBook, mirrors::MirrorBook, roles::RolesBook, scripts::ScriptsBook, sources::SourceBook,
+};
 use crate::{
     clock::{Clock, Now},
     kubernetes::{
@@ -60,6 +63,8 @@ pub struct Context {
     pub migrations: MigrationBook,
     /// How `spec.backup.mirror` stands.
     pub mirrors: MirrorBook,
+    /// What is known of the running servers that clusters follow, or have taken over from.
+    pub sources: SourceBook,
     /// The contexts of all watched namespaces, including this one.
     pub all: OnceLock<Vec<Weak<Context>>>,
 }
@@ -98,6 +103,7 @@ impl Context {
         self.migrations.clusters.retain(uids);
         self.mirrors.retain(uids);
         self.scripts.retain(uids);
+        self.sources.retain(uids);
     }
 }
 

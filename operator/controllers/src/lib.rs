@@ -7,6 +7,7 @@
 //! | [`backup_schedule`], [`maintenance`] | A BackupSchedule, and the retention, test restores and dumps that it repeats. |
 //! | [`mirror`] | The second store. |
 //! | [`roles`], [`scripts`], [`migration`] | What the spec asks for inside the databases. |
+//! | [`source_server`] | What is known of the running server that a standby follows, or has taken over from. |
 //!
 //! These folders serve all controllers, and import none of them:
 //!
@@ -47,5 +48,6 @@ pub mod retention_rules;
 pub mod roles;
 pub mod scripts;
 pub mod settings;
+pub mod source_server;
 pub mod start;
 pub mod telemetry;

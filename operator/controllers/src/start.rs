@@ -22,6 +22,7 @@ use crate::{
     leader::Leadership,
     migration, mirror, missing_backup, postgres_cluster, roles, scripts,
     settings::Settings,
+    source_server,
     telemetry::metrics::Metrics,
 };
 
@@ -62,6 +63,7 @@ pub fn start_contexts(
                 scripts: ScriptsBook::default(),
                 migrations: MigrationBook::default(),
                 mirrors: Default::default(),
+                sources: Default::default(),
                 all: Default::default(),
             };
             (Arc::new(context), watches)
@@ -94,6 +96,7 @@ async fn run_until_stopped(context: Arc<Context>, stop: watch::Receiver<bool>) {
             roles::run(Arc::clone(&context), shutdown()),
             scripts::run(Arc::clone(&context), shutdown()),
             migration::run(Arc::clone(&context), shutdown()),
+            source_server::run(Arc::clone(&context), shutdown()),
         );
         context.recorder.flush().await;
     };

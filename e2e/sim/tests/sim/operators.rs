@@ -151,6 +151,7 @@ impl Operator {
                 migrations: pgherd_controllers::context::migrations::MigrationBook::default(),
                 all: Default::default(),
                 mirrors: Default::default(),
+                sources: Default::default(),
             });
             context.stores.wait_until_ready().await;
             let identity = format!("{name}/{round}");

@@ -18,6 +18,7 @@ mod late_backups;
 pub mod members;
 mod mirror;
 pub mod needs_user;
+mod outside_replica;
 mod overrides;
 pub mod recovery;
 pub mod restore;
@@ -27,6 +28,7 @@ mod scripts;
 mod slots;
 mod standby;
 pub mod switchover;
+mod way_back;
 pub mod window;
 mod writer;
 
@@ -100,7 +102,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         recovery: recovery::build_recovery(&input, now),
         recovery_advanced_at: recovery::find_advance(&input, &members),
         standby: standby::build_standby(&input),
-        outside_replica: published.outside_replica.clone(),
+        outside_replica: outside_replica::build_outside_replica(&input),
         shutdown_checkpoint: standby::build_shutdown_checkpoint(&input),
         handover: standby::build_handover(&input),
         restore,

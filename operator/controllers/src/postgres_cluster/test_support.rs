@@ -128,6 +128,7 @@ pub(crate) fn context(client: &Client) -> Context {
         scripts: Default::default(),
         migrations: Default::default(),
         mirrors: Default::default(),
+        sources: Default::default(),
     }
 }
 

@@ -4,7 +4,7 @@
 pub mod keep;
 mod of_cluster;
 mod owners;
-mod passwords;
+pub(crate) mod passwords;
 mod postgres_role;
 pub(crate) mod refusal;
 mod state;

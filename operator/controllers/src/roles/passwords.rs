@@ -214,7 +214,31 @@ pub(super) async fn find_missing_secrets(
     Ok(missing)
 }
 
-async fn read_secret(context: &Context, namespace: &str, name: &str) -> Result<Option<Secret>, PasswordError> {
+/// The password that a role of the cluster's own namespace gets once there is a primary. None if it keeps the one that it has.
+pub(crate) async fn find_coming_password(
+    context: &Context,
+    cluster: &PostgresCluster,
+    declared: &Declared,
+) -> Result<Option<String>, PasswordError> {
+    let secrets = Secrets {
+        context,
+        watched: (context, cluster),
+        cluster: &cluster.name_any(),
+        namespace: &cluster.namespace().unwrap_or_default(),
+        uid: &cluster.uid().unwrap_or_default(),
+        // Nothing is written.
+        ca_pem: "",
+        extras: PodExtras::of(&cluster.spec),
+        of_tenant: None,
+    };
+    Ok(if let Password::Known(password) = secrets.find_password(declared).await? { Some(password) } else { None })
+}
+
+pub(crate) async fn read_secret(
+    context: &Context,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<Secret>, PasswordError> {
     let failed = |source| PasswordError::Secret { verb: "read", name: name.to_owned(), source: Box::new(source) };
     context.client.get(namespace, name).await.map_err(failed)
 }

@@ -124,6 +124,7 @@ impl Round<'_> {
         memory.availability.observe(cluster.instances, &observed, now);
         let (roles, scripts) = (context.roles.verdict(&cluster.uid), context.scripts.verdict(&cluster.uid));
         let mirror = context.mirrors.status(&cluster.uid, Some(&cluster.status));
+        let source = context.sources.recall(&cluster.uid).findings;
         let input = StatusInput {
             cluster,
             observed: &observed,
@@ -133,6 +134,7 @@ impl Round<'_> {
             roles: roles.as_ref(),
             scripts: scripts.as_ref(),
             mirror: mirror.as_ref(),
+            source: &source,
             earlier_database: self.object.annotations().get(keys::EARLIER_DATABASE).map(|value| value.trim()),
             memory: &memory.decide,
             availability: &memory.availability,

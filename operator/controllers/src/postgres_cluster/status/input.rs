@@ -23,7 +23,7 @@ use pgherd_crds::{
 use super::availability::Availability;
 use crate::{
     clock::Now,
-    context::{roles::SpecVerdict, scripts::ScriptsVerdict},
+    context::{roles::SpecVerdict, scripts::ScriptsVerdict, sources::SourceFindings},
     postgres_cluster::{
         apply::Applied,
         decide::{Action, Memory, Plan, standby::find_phase},
@@ -56,6 +56,8 @@ pub struct StatusInput<'a> {
     pub scripts: Option<&'a ScriptsVerdict>,
     /// How `spec.backup.mirror` stands; none without one.
     pub mirror: Option<&'a MirrorStatus>,
+    /// What is known of the server of `connectionSecretRef`.
+    pub source: &'a SourceFindings,
     /// The annotation `pgherd.dev/earlier-database`.
     pub earlier_database: Option<&'a str>,
     /// What the Secrets were like at the last look.

@@ -2,9 +2,9 @@
 
 use jiff::Timestamp;
 use pgherd_core::agent_api::Reached;
-use pgherd_crds::v1alpha1::postgres_cluster::{StandbyPhase, StandbyStatus};
+use pgherd_crds::v1alpha1::postgres_cluster::{ClientLockout, FormerServerStatus, StandbyPhase, StandbyStatus};
 
-use super::input::StatusInput;
+use super::{input::StatusInput, way_back::build_way_back};
 use crate::postgres_cluster::decide::{retirement::find_token, standby::name_first_backup};
 
 const RENEW_AFTER_SECONDS: i64 = 5;
@@ -22,6 +22,9 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
             backup,
             lag_bytes: None,
             differences: Vec::new(),
+            lockouts: Vec::new(),
+            way_back: None,
+            former_server: find_former_server(input),
             ..published
         });
     };
@@ -31,8 +34,14 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
     let known = published.unwrap_or_default();
     let followers = || input.observed.pods.iter().filter_map(|pod| pod.status()?.follower.as_ref());
     let source_lsn = followers().filter_map(|follower| follower.source_lsn).max();
-    let differences = followers().find_map(|follower| Some(follower.readiness.as_ref()?.differences.clone()));
-    let known = StandbyStatus { phase, differences: differences.unwrap_or(known.differences), ..known };
+    let mut known = StandbyStatus { phase, lockouts: list_lockouts(input), ..known };
+    if let Some(found) = followers().find_map(|follower| follower.readiness.as_ref()) {
+        known.way_back = found.way_back.as_ref().map(|found| build_way_back(input.cluster, found));
+        let wanted_back = known.way_back.iter().filter(|_| input.cluster.outside_replica.is_some());
+        let lockouts = known.lockouts.iter().map(|lockout| &lockout.message);
+        let all = lockouts.chain(&found.differences).chain(wanted_back.flat_map(|way| &way.obstacles));
+        known.differences = all.cloned().collect();
+    }
     if source_lsn.is_some() && is_recent(&known, input.now.wall) {
         return Some(known);
     }
@@ -52,6 +61,17 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
         },
         None => StandbyStatus { lag_bytes: None, ..known },
     })
+}
+
+pub(super) fn list_lockouts(input: &StatusInput<'_>) -> Vec<ClientLockout> {
+    let published = input.cluster.status.standby.as_ref().map(|standby| &standby.lockouts);
+    input.source.lockouts.as_ref().or(published).cloned().unwrap_or_default()
+}
+
+/// None for a cluster without instances: its former server may then take the writes back.
+pub(super) fn find_former_server(input: &StatusInput<'_>) -> Option<FormerServerStatus> {
+    input.cluster.source_server_secret.as_ref().filter(|_| input.cluster.instances > 0)?;
+    input.source.former_server.clone().or_else(|| input.cluster.status.standby.as_ref()?.former_server.clone())
 }
 
 /// A standby that streams advances all the time, which is not worth a write in each round.

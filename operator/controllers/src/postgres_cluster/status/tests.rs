@@ -30,7 +30,7 @@ use pgherd_crds::{
 
 use super::*;
 use crate::{
-    context::{roles::SpecVerdict, scripts::ScriptsVerdict},
+    context::{roles::SpecVerdict, scripts::ScriptsVerdict, sources::SourceFindings},
     postgres_cluster::{
         apply::Applied,
         decide::{Blocked, Memory, Plan},
@@ -59,6 +59,7 @@ struct Round {
     availability: Availability,
     roles: Option<SpecVerdict>,
     scripts: Option<ScriptsVerdict>,
+    source: SourceFindings,
     secrets: SecretsReport,
 }
 
@@ -85,6 +86,7 @@ impl Round {
             availability,
             roles: None,
             scripts: None,
+            source: SourceFindings::default(),
             secrets,
         }
     }
@@ -103,6 +105,7 @@ impl Round {
             roles: self.roles.as_ref(),
             scripts: self.scripts.as_ref(),
             mirror: None,
+            source: &self.source,
             earlier_database: None,
             secrets: &self.secrets,
             memory: &self.memory,

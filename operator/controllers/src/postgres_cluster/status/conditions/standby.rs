@@ -1,19 +1,24 @@
 //! The conditions of a standby. It has no primary on purpose, so most of the usual ones would raise a false alarm.
 
+use std::collections::BTreeSet;
+
 use pgherd_core::agent_api::{Bootstrap, FollowerStatus, TroubleKind};
 use pgherd_crds::{
     Reason,
     v1alpha1::{
         conditions::{
-            ARCHIVING, BACKUP_HEALTHY, INSTANCES_CURRENT, PRIMARY_AVAILABLE, READY, READY_TO_TAKE_OVER, REPLICAS_READY,
-            STANDBY,
+            ARCHIVING, BACKUP_HEALTHY, CLIENTS_ADMITTED, INSTANCES_CURRENT, PRIMARY_AVAILABLE, READY,
+            READY_TO_TAKE_OVER, REPLICAS_READY, STANDBY,
         },
-        postgres_cluster::{MemberStatus, StandbyPhase, UpdateStrategy},
+        postgres_cluster::{ClientLockout, MemberStatus, StandbyPhase, UpdateStrategy},
     },
 };
 
-use super::{Draft, StatusInput, Why, parameters::name_refused, ready::find_pod_problem, why};
-use crate::{condition::Status, postgres_cluster::observe::outdated::is_outdated_follower};
+use super::{Draft, StatusInput, Why, name_some, parameters::name_refused, ready::find_pod_problem, why};
+use crate::{
+    condition::Status,
+    postgres_cluster::{observe::outdated::is_outdated_follower, status::standby::list_lockouts},
+};
 
 /// After the source has stopped, clients wait until this WAL is replayed.
 const MAX_READY_LAG: u64 = 128 << 20;
@@ -134,14 +139,29 @@ pub(super) fn ready_to_take_over(input: &StatusInput<'_>) -> Option<Draft> {
         let message =
             format!("{ready} of {wanted} instances have caught up with the source and have checked their data");
         Draft::new(READY_TO_TAKE_OVER, Status::Unknown, Reason::Waiting, message)
+    } else if input.source.lockouts.is_none() && !input.was_true(READY_TO_TAKE_OVER) {
+        Draft::new(READY_TO_TAKE_OVER, Status::Unknown, Reason::Waiting, "pgherd checks the source's clients")
     } else {
-        Draft::new(
-            READY_TO_TAKE_OVER,
-            Status::True,
-            Reason::ReadyToTakeOver,
-            "read status.standby.differences before you stop the source",
-        )
+        // A user may replace a password on purpose, and scripts wait for this condition. So a lockout does not make it False.
+        let warning = name_locked_out(input).map(|roles| format!("it would lock out {roles}, so ")).unwrap_or_default();
+        let message = format!("{warning}read status.standby.differences before you stop the source");
+        Draft::new(READY_TO_TAKE_OVER, Status::True, Reason::ReadyToTakeOver, message)
     })
+}
+
+fn name_locked_out(input: &StatusInput<'_>) -> Option<String> {
+    let certain = list_lockouts(input).into_iter().filter(ClientLockout::is_certain);
+    let roles = Vec::from_iter(certain.filter_map(|lockout| lockout.role).collect::<BTreeSet<_>>());
+    (!roles.is_empty()).then(|| name_some(&roles))
+}
+
+/// Only there while it is False.
+pub(super) fn clients_admitted(input: &StatusInput<'_>) -> Option<Draft> {
+    input.standby_phase().filter(|_| input.cluster.instances > 0)?;
+    let certain = list_lockouts(input).into_iter().filter(ClientLockout::is_certain);
+    let texts: Vec<String> = certain.map(|lockout| lockout.message).collect();
+    (!texts.is_empty())
+        .then(|| Draft::new(CLIENTS_ADMITTED, Status::False, Reason::ClientsLockedOut, texts.join(". Also, ")))
 }
 
 fn name_trouble(kind: TroubleKind) -> Reason {

@@ -1,5 +1,6 @@
 //! The status of a standby.
 
+mod moving_in;
 mod revival;
 
 use pgherd_core::{
@@ -105,8 +106,9 @@ fn a_standby_of_a_server_is_ready_to_take_over_only_when_it_is_checked_close_and
         let mut instance = follower(0, 5);
         let own = instance.follower.as_mut().unwrap();
         (own.readiness, own.source_lsn) = (readiness, Some(Lsn(source_lsn)));
-        let round =
+        let mut round =
             Round::new(spec, observed(at(1), &Register::default(), "v", vec![pod(0, Some("replica"), Some(instance))]));
+        round.source.lockouts = Some(Vec::new());
         assert_eq!(word(&round.status(), READY_TO_TAKE_OVER).1, expected);
     }
     assert!(following("{}", &Register::default()).status().condition(READY_TO_TAKE_OVER).is_none());
