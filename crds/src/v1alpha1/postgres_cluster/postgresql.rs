@@ -33,6 +33,9 @@ pub struct Postgresql {
     /// Whether a new primary and a restarted instance warm their cache. A change needs no restart. Default: `Enabled`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache_warming: Option<CacheWarming>,
+    /// Whether each instance keeps a day of its load for `kubectl pgherd top`. A change needs no restart. Default: `Enabled`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activity_history: Option<ActivityHistory>,
     /// The format of PostgreSQL's log. A change needs no restart. Default: `Text`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_format: Option<LogFormat>,
@@ -47,6 +50,17 @@ pub enum LogFormat {
     /// One object for each record.
     #[serde(rename = "JSON")]
     Json,
+}
+
+/// `Enabled`: each instance keeps a day of its load on its volume, with the statements but without their literals and comments.
+/// `Disabled`: that history is deleted, and `kubectl pgherd top` shows only the present. Default: `Enabled`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ActivityHistory {
+    /// The history is kept.
+    #[default]
+    Enabled,
+    /// No history is kept.
+    Disabled,
 }
 
 /// How an instance fills its cache. `Enabled`: it reads the pages of the primary's buffers before a switchover, and after a failover

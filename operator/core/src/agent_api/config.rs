@@ -203,6 +203,9 @@ pub struct InstanceConfig {
     /// `spec.postgresql.cacheWarming` is `Disabled`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skips_warming: bool,
+    /// `spec.postgresql.activityHistory` is `Disabled`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_no_history: bool,
     /// `spec.postgresql.logFormat` is `JSON`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logs_json: bool,
@@ -309,6 +312,7 @@ impl InstanceConfig {
             superuser_clients: false,
             is_memory_unguarded: false,
             skips_warming: false,
+            keeps_no_history: false,
             logs_json: false,
             has_pooler: false,
             has_client_ca: false,

@@ -69,6 +69,12 @@ pub struct Health {
     /// What the memory guard has done last, if that was within the last hour.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_shortage: Option<String>,
+    /// The transaction that has held other sessions up for a minute.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blockage: Option<crate::load::locks::Blockage>,
+    /// While the CPU limit holds the clients back: that limit, in thousandths of a core.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub throttling_limit: Option<u64>,
     /// The client that has posed as an instance last, if that was within the last ten minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub foreign_voter: Option<String>,

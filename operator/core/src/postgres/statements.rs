@@ -65,7 +65,7 @@ pub fn split_statements(script: &str) -> Result<Vec<Statement<'_>>, ScriptFault>
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Token {
+pub(crate) enum Token {
     /// White space or a comment.
     Blank,
     Word,
@@ -133,7 +133,7 @@ impl OpenStatement {
 }
 
 /// The token at the beginning, and its length in bytes. None if it is never closed.
-fn read_token(text: &str) -> Option<(Token, usize)> {
+pub(crate) fn read_token(text: &str) -> Option<(Token, usize)> {
     Some(match text.as_bytes() {
         [b'-', b'-', ..] => (Token::Blank, text.find(['\n', '\r']).unwrap_or(text.len())),
         [b'/', b'*', ..] => (Token::Blank, measure_comment(text.as_bytes())?),

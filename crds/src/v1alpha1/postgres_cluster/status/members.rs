@@ -61,6 +61,9 @@ pub struct MemberStatus {
     /// On a replica whose replay stands still: the client's process that the replay waits for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocking_pid: Option<i32>,
+    /// With the word `SessionsBlocked`: the client's session that holds up the others. Absent if no client does, or if it is unsafe to end it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lock_holder: Option<LockHolder>,
     /// How often a page on its volume has failed its checksum. The count stays until the instance is rebuilt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum_failures: Option<i64>,
@@ -76,6 +79,19 @@ pub struct MemberStatus {
     /// The last time that the poolers closed many of their connections to it, because clients had changed `search_path`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_slow_reset: Option<MemberIncident>,
+}
+
+/// Identifies a session in `pg_stat_activity`. A process ID alone can be given to a later session.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LockHolder {
+    /// Its process.
+    pub pid: i32,
+    /// Its `backend_start`, RFC 3339.
+    pub backend_start: String,
+    /// Its `xact_start`, RFC 3339. Absent if it is in no transaction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transaction_start: Option<String>,
 }
 
 /// Something that happened to an instance.
