@@ -439,6 +439,7 @@ impl LocalSession for Session {
                 slots: data.slots.clone().into_iter().collect(),
                 stale_slots: Vec::new(),
                 foreign_senders: Vec::new(),
+                has_active_clients: false,
                 logical_slots: None,
                 access: Default::default(),
                 replies: Vec::new(),

@@ -133,6 +133,18 @@ impl Layout {
         self.volume.join("pgherd.pages")
     }
 
+    /// The folder with the history of the load. It may be deleted at any time.
+    #[must_use]
+    pub fn load_history(&self) -> PathBuf {
+        self.volume.join("pgherd.activity")
+    }
+
+    /// The socket on which `pgherd show-load` reaches the agent.
+    #[must_use]
+    pub fn load_socket(&self) -> PathBuf {
+        self.run.join("load.sock")
+    }
+
     /// Why the data directory was replaced when its recovery had failed over and over, until its successor has proven itself.
     #[must_use]
     pub fn replaced_record(&self) -> PathBuf {

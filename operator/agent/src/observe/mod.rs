@@ -3,6 +3,7 @@
 pub mod catalog;
 pub mod differences;
 pub mod health;
+pub mod load;
 pub mod metrics;
 pub mod postmaster_watch;
 pub mod sampling;

@@ -16,7 +16,10 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     base::{file_work, layout::Layout},
-    observe::health::{own_access::AccessWatch, replay::LagWatch},
+    observe::{
+        health::{own_access::AccessWatch, replay::LagWatch},
+        load::LoadWatch,
+    },
     postgres::{interface::LocalSession, own_access::OwnAccess, probe::Sample, sql::SqlError},
     state::{agent::Agent, server::Server, status},
     volume,
@@ -43,7 +46,7 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
     let mut session: Option<Box<dyn LocalSession>> = None;
     let (mut lag, mut access) = (LagWatch::default(), AccessWatch::default());
     let (mut answered, mut tries) = (0, (0, 0_u32));
-    let mut bound = FIRST_TIMEOUT;
+    let (mut bound, mut load) = (FIRST_TIMEOUT, LoadWatch::new(&agent));
     loop {
         let generation = server.postgres.generation();
         let mut pause = agent.pace(SAMPLE_EVERY);
@@ -54,6 +57,7 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
         let asked = await_sample(&agent, sample(server, &mut session, bound)).await;
         bound = if matches!(asked, Err(SqlError::Timeout)) { (bound * 2).min(LONGEST_TIMEOUT) } else { FIRST_TIMEOUT };
         access.note(&agent, &asked);
+        load.note(&agent, asked.as_ref().ok().and_then(Option::as_ref));
         match asked.inspect_err(|error| tracing::debug!(error = %error, "no sample")).ok().flatten() {
             Some(sample) => {
                 session.take_if(|_| sample.access == OwnAccess::InTheWay);
@@ -82,7 +86,12 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
                 }
             }
         }
-        sleep(pause).await;
+        let next = sleep(pause);
+        // A short pause means that a failover may be waiting for the next sample.
+        if let Some(session) = session.as_deref().filter(|_| pause == SAMPLE_EVERY && load.is_due()) {
+            await_sample(&agent, load.look(&agent, session)).await;
+        }
+        next.await;
     }
 }
 

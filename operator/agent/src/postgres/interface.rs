@@ -8,6 +8,7 @@ use pgherd_backup::restore::RestoreProgress;
 use pgherd_core::{
     agent_api::InitdbOptions,
     cluster::{gate::Pass, mark::NewCommits},
+    load::LoadSample,
     postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
 use tokio::sync::watch;
@@ -95,6 +96,10 @@ pub trait LocalSession: Send + Sync {
     /// [`Postgres::generation`] when it was opened.
     fn generation(&self) -> u64;
     async fn sample(&self) -> Result<Sample, SqlError>;
+    /// What the clients do and wait for. None if the session can't tell at once.
+    async fn observe_load(&self, _may_ask_locks: bool) -> Result<Option<LoadSample>, SqlError> {
+        Ok(None)
+    }
     /// What a primary has flushed, and how far its standbys are; None while the server is in recovery.
     async fn replication(&self) -> Result<Option<Replication>, SqlError>;
     /// Ends a pause of the replay.

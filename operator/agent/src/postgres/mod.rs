@@ -17,6 +17,7 @@ mod former_slots;
 pub(crate) mod greeting;
 mod initdb;
 pub mod interface;
+pub(crate) mod load;
 pub mod local;
 pub(crate) mod lockout;
 pub mod log;

@@ -105,6 +105,8 @@ pub struct Sample {
     /// On a primary: one for each connected replica.
     pub replies: Vec<Reply>,
     pub foreign_senders: Vec<ForeignSender>,
+    /// A client other than the agent runs a statement.
+    pub has_active_clients: bool,
 }
 
 /// What the startup process waits for between two tries to get WAL. Before it does it has stopped the receiver and seen it end.
@@ -112,6 +114,7 @@ const BETWEEN_TRIES: &str = "RecoveryRetrieveRetryInterval";
 /// What it waits for while a receiver streams, connects, or is about to be started.
 const FOR_RECEIVER: &str = "RecoveryWalStream";
 
+/// It reads `pg_stat_activity` only once, because that costs time for each session, also for an idle one.
 const STATE: &str = "SELECT r.rec, \
     current_setting('server_version_num')::int4, \
     (SELECT system_identifier::text FROM pg_control_system()), \
@@ -121,17 +124,22 @@ const STATE: &str = "SELECT r.rec, \
     CASE WHEN r.rec THEN pg_last_wal_receive_lsn() END::text, \
     CASE WHEN r.rec THEN pg_last_wal_replay_lsn() END::text, \
     current_setting('synchronous_standby_names'), \
-    coalesce((SELECT a.wait_event IN ('CheckpointerMain', 'CheckpointWriteDelay') FROM pg_stat_activity a WHERE a.backend_type = 'checkpointer'), false), \
-    (SELECT a.wait_event FROM pg_stat_activity a WHERE a.backend_type = 'startup' LIMIT 1), \
+    a.checkpointer_sleeps, a.startup_waits_for, \
     CASE WHEN r.rec THEN pg_get_wal_replay_pause_state() = 'paused' ELSE false END, \
     ARRAY(SELECT name FROM pg_settings WHERE pending_restart AND source <> 'command line' ORDER BY name), \
     ARRAY(SELECT name || '=' || setting FROM pg_settings WHERE name IN ('max_connections', 'max_worker_processes', 'max_wal_senders', \
         'max_prepared_transactions', 'max_locks_per_transaction', 'max_replication_slots')), \
     (extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000000)::int8, \
-    EXISTS (SELECT FROM pg_stat_activity a WHERE a.backend_type = 'checkpointer' AND a.wait_event_type = 'IO'), \
+    a.checkpointer_works, \
     CASE WHEN r.rec THEN (SELECT extract(epoch FROM checkpoint_time)::int8 FROM pg_control_checkpoint()) END, \
-    pg_snapshot_xmax(pg_current_snapshot())::text::int8 \
-    FROM (SELECT pg_is_in_recovery() AS rec) r";
+    pg_snapshot_xmax(pg_current_snapshot())::text::int8, a.has_active_clients \
+    FROM (SELECT pg_is_in_recovery() AS rec) r, (SELECT \
+        bool_or(backend_type = 'checkpointer' AND wait_event IN ('CheckpointerMain', 'CheckpointWriteDelay')) IS TRUE AS checkpointer_sleeps, \
+        bool_or(backend_type = 'checkpointer' AND wait_event_type = 'IO') IS TRUE AS checkpointer_works, \
+        min(wait_event) FILTER (WHERE backend_type = 'startup') AS startup_waits_for, \
+        bool_or(state IN ('active', 'fastpath function call') AND backend_type = 'client backend' \
+            AND NOT (usename = 'postgres' AND application_name = 'pgherd')) IS TRUE AS has_active_clients \
+        FROM pg_stat_activity) a";
 
 const RECEIVER: &str = "SELECT status = 'streaming', \
     coalesce(greatest(extract(epoch FROM clock_timestamp() - last_msg_receipt_time) * 1000, 0), 0)::int8, \
@@ -215,6 +223,7 @@ pub(super) async fn observe_sample(
         stale_slots,
         logical_slots: Some(logical_slots.iter().filter_map(|row| read_logical_slot(row, in_recovery)).collect()),
         replies,
+        has_active_clients: row.get("has_active_clients"),
         foreign_senders: foreign.iter().map(ForeignSender::read).collect(),
     })
 }

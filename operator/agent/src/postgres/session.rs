@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use pgherd_core::cluster::gate::Pass;
+use pgherd_core::{cluster::gate::Pass, load::LoadSample};
 use tokio::{
     sync::OnceCell,
     time::{Instant, sleep},
@@ -17,6 +17,7 @@ use super::{
     error::PostgresError,
     former_slots::replace_with_copies,
     interface::LocalSession,
+    load::observe_load,
     own_access::REPAIR,
     probe::{Replication, Sample, observe_replication, observe_sample},
     roles::{WantedRoles, ensure_app, ensure_pooler, ensure_replication_role},
@@ -48,6 +49,8 @@ pub(super) struct OwnSession {
     pub(super) session: Session,
     /// The queries of a sample, once they are prepared.
     pub(super) sampling: OnceCell<Vec<Statement>>,
+    /// The same for the query of the load.
+    pub(super) load: OnceCell<Vec<Statement>>,
     pub(super) generation: u64,
     pub(super) layout: Layout,
     pub(super) commit_wait: Arc<CommitWait>,
@@ -69,6 +72,10 @@ impl LocalSession for OwnSession {
 
     async fn sample(&self) -> Result<Sample, SqlError> {
         observe_sample(&self.session, &self.sampling, self.generation, &self.commit_wait).await
+    }
+
+    async fn observe_load(&self, may_ask_locks: bool) -> Result<Option<LoadSample>, SqlError> {
+        observe_load(&self.session, &self.load, may_ask_locks).await.map(Some)
     }
 
     async fn replication(&self) -> Result<Option<Replication>, SqlError> {

@@ -39,7 +39,7 @@ use crate::{
     },
     network::tls::apply_certificates,
     observe::{
-        catalog, health, metrics,
+        catalog, health, load, metrics,
         postmaster_watch::keep_connecting,
         sampling::{keep_proving_the_disk, keep_sampling},
         slowness, work,
@@ -185,6 +185,7 @@ async fn run_tasks(agent: Arc<Agent>, certificates: watch::Receiver<u64>, isolat
     settling.keep("owed-wal", &agent, backlog::keep_settling);
     Box::pin(control_loop::run(&agent)).await;
     stop::shut_down(&agent).await;
+    load::saving::save_last(&agent).await;
 }
 
 /// The tasks that keep a primary alive run on `isolated`; see [`isolated`]. Only a renewal that succeeds moves the fence, so it still
@@ -222,6 +223,9 @@ fn start_other_tasks(agent: &Arc<Agent>, certificates: watch::Receiver<u64>) -> 
     tasks.keep("take-over-checks", agent, source_server::readiness::keep_checking);
     tasks.keep("catalog", agent, catalog::keep_looking);
     tasks.keep("health", agent, health::keep_checking);
+    tasks.keep("load-history", agent, load::saving::keep_saving);
+    tasks.keep("load-socket", agent, load::socket::serve);
+    tasks.keep("table-scans", agent, load::scans::keep_looking);
     tasks.keep("cache-warming", agent, warming::keep_warm);
     tasks.keep("metrics", agent, |agent| metrics::serve(agent, METRICS_PORT));
     tasks

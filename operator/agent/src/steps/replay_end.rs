@@ -198,6 +198,7 @@ mod tests {
             slots: Vec::new(),
             stale_slots: Vec::new(),
             foreign_senders: Vec::new(),
+            has_active_clients: false,
             logical_slots: None,
             access: Default::default(),
             replies: Vec::new(),

@@ -11,6 +11,7 @@ pub mod folders;
 pub mod followed;
 pub mod inherited;
 pub mod lineage;
+pub mod load_history;
 pub mod local_state;
 pub mod marker;
 pub mod orphans;

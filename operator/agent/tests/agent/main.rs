@@ -26,6 +26,7 @@ mod initdb;
 mod interrupted;
 mod last_copy;
 mod lives;
+mod load;
 mod local_backup;
 mod lockout;
 mod lost_wal;

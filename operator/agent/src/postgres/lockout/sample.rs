@@ -104,6 +104,7 @@ impl LockoutWatch {
             slots: Vec::new(),
             stale_slots: Vec::new(),
             foreign_senders: Vec::new(),
+            has_active_clients: false,
             logical_slots: None,
             replies: Vec::new(),
         })

@@ -3,7 +3,7 @@
 use std::{ffi::OsStr, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use pgherd_core::{agent_api::Lockout, cluster::gate::Pass};
+use pgherd_core::{agent_api::Lockout, cluster::gate::Pass, load::LoadSample};
 use tokio::{
     sync::{Mutex, OnceCell},
     time::{sleep, timeout},
@@ -110,7 +110,15 @@ impl FallbackSession {
         let settings = [SETTINGS.as_slice(), &[("work_mem", &work_mem)]].concat();
         let session = self.watch.note(Session::connect_own_with(layout, database, &settings, time_limit).await)?;
         let (layout, commit_wait) = (layout.clone(), Arc::clone(&self.watch.commit_wait));
-        Ok(Arc::new(OwnSession { session, sampling: OnceCell::new(), generation, layout, commit_wait, time_limit }))
+        Ok(Arc::new(OwnSession {
+            session,
+            sampling: OnceCell::new(),
+            load: OnceCell::new(),
+            generation,
+            layout,
+            commit_wait,
+            time_limit,
+        }))
     }
 
     /// Returns once the server admits sessions.
@@ -143,6 +151,14 @@ impl LocalSession for FallbackSession {
             *said = self.connect(OWN_DATABASE).await.err().map(|error| error.to_string());
         }
         Ok(sample)
+    }
+
+    async fn observe_load(&self, may_ask_locks: bool) -> Result<Option<LoadSample>, SqlError> {
+        // This opens no session, and so never ends a client to make room for one.
+        match self.sql.get().cloned().or_else(|| self.watch.find_shared_session()) {
+            Some(session) if self.watch.observe().is_none() => session.observe_load(may_ask_locks).await,
+            _ => Ok(None),
+        }
     }
 
     async fn replication(&self) -> Result<Option<Replication>, SqlError> {
