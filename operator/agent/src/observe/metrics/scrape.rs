@@ -1,25 +1,29 @@
 //! One scrape at a time: who comes while one is under way gets its answer.
 
 use std::{
+    pin::pin,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
+use pgherd_core::load::WaitKind;
 use tokio::{
     sync::Mutex,
-    time::{Instant, timeout_at},
+    time::{Instant, timeout, timeout_at},
 };
 
 use super::{
     custom::{Memory, Server},
-    server,
+    server::Answers,
     text::{Exposition, Figure},
 };
 use crate::{postgres::config::Role, state::agent::Agent, volume::folders::may_exist};
 
 /// An answer of just now serves once more: nobody keeps PostgreSQL busy by asking over and over.
 const FRESH: Duration = Duration::from_secs(1);
-/// For what every instance is asked.
+/// While an answer has taken this long, busy clients have to give way.
+const LATE: Duration = Duration::from_millis(500);
+/// For what every instance is asked, if the user's queries follow.
 const FIRST: Duration = Duration::from_secs(4);
 /// For everything: a Prometheus waits for ten seconds if it is told nothing else.
 const WHOLE: Duration = Duration::from_secs(9);
@@ -30,6 +34,10 @@ const CUT: Figure<'static> =
 const INTERVENTIONS: Figure<'static> = Figure::counter(
     "pgherd_memory_guard_interventions_total",
     "Queries that were refused memory, and sessions that were terminated because of their memory",
+);
+const LOAD: Figure<'static> = Figure::counter(
+    "pgherd_session_active_seconds_total",
+    "Time that sessions were active, by what they waited for; its rate is the average number of such sessions",
 );
 const RESTARTS: Figure<'static> = Figure::counter(
     "pgherd_agent_task_restarts_total",
@@ -47,6 +55,9 @@ struct State {
     /// When it was complete, and what it was.
     last: Option<(Instant, Arc<str>)>,
     memory: Memory,
+    answers: Answers,
+    /// The start of the server that gave these answers.
+    generation: u64,
 }
 
 impl Scraper {
@@ -65,7 +76,10 @@ impl Scraper {
         }
         let started = Instant::now();
         let mut metrics = Exposition::default();
-        let first = timeout_at(started + FIRST, server::ask(&self.agent.layout, &mut metrics)).await;
+        let has_queries = self.agent.config().monitoring.as_ref().is_some_and(|it| !it.queries.is_empty());
+        let first = timeout_at(started + if has_queries { FIRST } else { WHOLE }, self.refresh(&mut state)).await;
+        state.answers.show(started, &mut metrics);
+        self.add_load(&mut metrics);
         let rest = self.run_queries(&mut state.memory, started + WHOLE, &mut metrics).await;
         self.add_interventions(&mut metrics);
         for (task, count) in self.agent.board.restarts.list() {
@@ -76,6 +90,24 @@ impl Scraper {
         let text: Arc<str> = metrics.render().into();
         state.last = Some((Instant::now(), Arc::clone(&text)));
         text
+    }
+
+    async fn refresh(&self, state: &mut State) {
+        let postgres = &self.agent.server.postgres;
+        if std::mem::replace(&mut state.generation, postgres.generation()) != state.generation {
+            state.answers = Answers::default();
+        }
+        let mut refresh = pin!(state.answers.refresh(&self.agent.layout));
+        while timeout(LATE, &mut refresh).await.is_err() {
+            postgres.slow_down_busy_clients().await;
+        }
+    }
+
+    fn add_load(&self, metrics: &mut Exposition) {
+        let load = self.agent.load.recorder().total().clone();
+        for kind in WaitKind::ALL {
+            let _ = metrics.add(LOAD, &[("wait", kind.as_str())], Duration::from_millis(load.of(kind)).as_secs_f64());
+        }
     }
 
     fn add_interventions(&self, metrics: &mut Exposition) {

@@ -1,8 +1,9 @@
 //! Asks one instance's PostgreSQL the questions that every instance is asked, over a session of its own that only reads. It is the
 //! superuser's, so that there are figures also while clients have taken all connections; it calls nothing but what is PostgreSQL's own.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
+use tokio::time::Instant;
 use tokio_postgres::Row;
 
 use super::{
@@ -22,28 +23,67 @@ const TIMEOUT: Duration = Duration::from_millis(2_500);
 
 const UP: Figure<'static> = Figure::gauge("pg_up", "1 when PostgreSQL takes a connection");
 const SUCCESS: Figure<'static> =
-    Figure::gauge("pg_scrape_collector_success", "0 for a group of metrics that PostgreSQL did not give");
+    Figure::gauge("pg_scrape_collector_success", "0 for a group of metrics that PostgreSQL did not give this time");
 
-/// Adds what the server says to `metrics` as it comes: after a timeout, what has arrived is still valid.
-pub(super) async fn ask(layout: &Layout, metrics: &mut Exposition) {
-    let session = match connect(layout).await {
-        Ok(session) => session,
-        Err(error) => {
-            tracing::debug!(error = %error, "no metrics of PostgreSQL");
-            let _ = metrics.add(UP, &[], 0.0);
-            return;
-        }
-    };
-    let _ = metrics.add(UP, &[], 1.0);
-    let Ok(major) = observe_major(&session).await else { return };
-    for question in QUESTIONS.iter().filter(|question| (question.versions.0..=question.versions.1).contains(&major)) {
-        let answer = session.query(question.statement, &[]).await;
-        let _ = metrics.add(SUCCESS, &[("collector", question.name)], f64::from(u8::from(answer.is_ok())));
-        match answer {
-            Ok(rows) => rows.iter().for_each(|row| note(question, row, metrics)),
-            // The answer may still come, and would be taken for the next one's.
+/// An answer stands in for a missing one for this long.
+const KEPT: Duration = Duration::from_secs(300);
+
+/// The last answer to each question. A busy server can't answer all of them in time, and its series must not vanish just then.
+#[derive(Default)]
+pub(super) struct Answers {
+    /// Empty while the server is down.
+    known: BTreeMap<&'static str, Answer>,
+    is_up: bool,
+}
+
+struct Answer {
+    question: &'static Question,
+    asked_at: Instant,
+    /// With the time at which they came.
+    rows: Option<(Instant, Vec<Row>)>,
+}
+
+impl Answers {
+    /// Asks until the caller drops this. The question that has waited longest comes first, so that each gets its turn.
+    pub(super) async fn refresh(&mut self, layout: &Layout) {
+        self.is_up = false;
+        let session = match connect(layout).await {
+            Ok(session) => session,
             Err(SqlError::Timeout) => return,
-            Err(error) => tracing::warn!(error = %error, collector = question.name, "some metrics are missing"),
+            Err(error) => {
+                tracing::debug!(error = %error, "no metrics of PostgreSQL");
+                return self.known.clear();
+            }
+        };
+        self.is_up = true;
+        let Ok(major) = observe_major(&session).await else { return };
+        let questions: &'static [Question] = &QUESTIONS;
+        let mut due = Vec::from_iter(questions.iter().filter(|it| (it.versions.0..=it.versions.1).contains(&major)));
+        // The first question tells the instance's role, which must be current.
+        if let Some((_, rest)) = due.split_first_mut() {
+            rest.sort_by_key(|question| self.known.get(question.name).map(|answer| answer.asked_at));
+        }
+        for question in due {
+            let asked_at = Instant::now();
+            let answer = self.known.entry(question.name).or_insert(Answer { question, asked_at, rows: None });
+            answer.asked_at = asked_at;
+            match session.query(question.statement, &[]).await {
+                Ok(rows) => answer.rows = Some((Instant::now(), rows)),
+                // The answer may still come, and would be taken for the next one's.
+                Err(SqlError::Timeout) => return,
+                Err(error) => tracing::warn!(error = %error, collector = question.name, "some metrics are not current"),
+            }
+        }
+    }
+
+    /// Adds all recent answers. One from before `started` does not count as a success.
+    pub(super) fn show(&self, started: Instant, metrics: &mut Exposition) {
+        let _ = metrics.add(UP, &[], f64::from(u8::from(self.is_up)));
+        for Answer { question, rows, .. } in self.known.values() {
+            let is_current = rows.as_ref().is_some_and(|(at, _)| *at >= started);
+            let _ = metrics.add(SUCCESS, &[("collector", question.name)], f64::from(u8::from(is_current)));
+            let recent = rows.iter().filter(|(at, _)| at.elapsed() < KEPT);
+            recent.flat_map(|(_, rows)| rows).for_each(|row| note(question, row, metrics));
         }
     }
 }

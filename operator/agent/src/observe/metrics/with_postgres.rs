@@ -99,9 +99,7 @@ async fn the_metrics_of_a_server_are_what_it_says_of_itself() {
     open.execute("BEGIN").await.unwrap();
     // Statistics of a session are there a second later at the latest.
     tokio::time::sleep(Duration::from_millis(1_200)).await;
-    let mut metrics = Exposition::default();
-    server::ask(&postgres.layout, &mut metrics).await;
-    let text = metrics.render();
+    let text = ask(&mut server::Answers::default(), &postgres.layout).await;
     assert!(!text.contains("pg_scrape_collector_success{collector=\"stat_checkpointer\"} 0"), "{text}");
     let failed: Vec<&str> =
         text.lines().filter(|line| line.starts_with("pg_scrape_collector_success") && line.ends_with(" 0")).collect();
@@ -138,9 +136,28 @@ async fn the_metrics_of_a_server_are_what_it_says_of_itself() {
 #[ignore = "needs PostgreSQL"]
 async fn a_server_that_is_not_there_is_told_as_down() {
     let folder = tempfile::tempdir().unwrap();
-    let mut metrics = Exposition::default();
-    server::ask(&Layout { socket_dir: folder.path().to_owned(), ..Layout::pod() }, &mut metrics).await;
-    claim(&metrics.render(), &["pg_up 0"]);
+    let layout = Layout { socket_dir: folder.path().to_owned(), ..Layout::pod() };
+    claim(&ask(&mut server::Answers::default(), &layout).await, &["pg_up 0"]);
+}
+
+async fn ask(answers: &mut server::Answers, layout: &Layout) -> String {
+    let (started, mut metrics) = (Instant::now(), Exposition::default());
+    answers.refresh(layout).await;
+    answers.show(started, &mut metrics);
+    metrics.render()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PostgreSQL"]
+async fn a_group_without_an_answer_keeps_its_series_until_the_server_is_down() {
+    let (postgres, mut answers) = (Postgres::start().await, server::Answers::default());
+    let success = |value| format!("pg_scrape_collector_success{{collector=\"stat_archiver\"}} {value}");
+    claim(&ask(&mut answers, &postgres.layout).await, &[&success(1), "pg_stat_archiver_failed_count 0"]);
+    let holder = postgres.session("postgres").await;
+    holder.execute("BEGIN; LOCK pg_stat_archiver").await.unwrap();
+    claim(&ask(&mut answers, &postgres.layout).await, &[&success(0), "pg_stat_archiver_failed_count 0", "pg_up 1"]);
+    let nowhere = Layout { socket_dir: postgres.layout.socket_dir.join("nowhere"), ..Layout::pod() };
+    assert!(!ask(&mut answers, &nowhere).await.contains("pg_stat_archiver"));
 }
 
 #[tokio::test(flavor = "multi_thread")]
