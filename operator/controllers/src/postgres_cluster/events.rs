@@ -10,10 +10,11 @@ use pgherd_crds::{
     PostgresClusterStatus, Reason,
     v1alpha1::{
         conditions::{
-            ARCHIVING, BACKUP_HEALTHY, BACKUPS_KEPT, CERTIFICATES_CURRENT, CLEANUP_PROCEEDS, DATA_INTACT,
-            FAILOVER_BLOCKED, INSTANCES_CURRENT, MEMORY_SUFFICIENT, POOLER_AVAILABLE, POOLER_SECURE, POOLS_HAVE_ROOM,
-            PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY, RESTORED_ON_CREATE, SCHEDULES_HEALTHY,
-            SCRIPTS_CURRENT, SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY, VOTERS_GENUINE,
+            ARCHIVING, BACKUP_HEALTHY, BACKUPS_KEPT, CERTIFICATES_CURRENT, CLEANUP_PROCEEDS, CPU_SUFFICIENT,
+            DATA_INTACT, FAILOVER_BLOCKED, INSTANCES_CURRENT, LOCKS_GRANTED, MEMORY_SUFFICIENT, POOLER_AVAILABLE,
+            POOLER_SECURE, POOLS_HAVE_ROOM, PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY,
+            RESTORED_ON_CREATE, SCHEDULES_HEALTHY, SCRIPTS_CURRENT, SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM,
+            VOLUMES_STAY, VOTERS_GENUINE,
         },
         postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
@@ -23,7 +24,7 @@ use pgherd_crds::{
 use crate::condition::Status;
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 19] = [
+const WARNINGS: [(&str, &str, &[Reason]); 21] = [
     (VOTERS_GENUINE, "Observe", &[Reason::ForeignVoter]),
     (
         STANDBY,
@@ -71,6 +72,8 @@ const WARNINGS: [(&str, &str, &[Reason]); 19] = [
     (SCHEDULES_HEALTHY, "Observe", &[Reason::BackupOverdue]),
     (CLEANUP_PROCEEDS, "Observe", &[Reason::CleanupBlocked, Reason::WraparoundNear, Reason::WraparoundReached]),
     (POOLER_AVAILABLE, "Observe", &[Reason::PoolerFailing, Reason::PoolerLoginFails]),
+    (LOCKS_GRANTED, "Observe", &[Reason::SessionsBlocked]),
+    (CPU_SUFFICIENT, "Observe", &[Reason::CpuThrottled]),
     (POOLS_HAVE_ROOM, "Observe", &[Reason::PoolFull]),
     (POOLER_SECURE, "Observe", &[Reason::PoolerVulnerable]),
     (SCRIPTS_CURRENT, "Apply", &[Reason::ScriptFailed, Reason::CopyNotMasked, Reason::OldValuesRemain]),

@@ -1,5 +1,6 @@
 //! Asks the poolers' pods for their state, beside the rounds: a silent pooler must not delay a failover, and a settled cluster has no rounds.
 
+mod history;
 mod silent;
 
 use std::{
@@ -101,6 +102,7 @@ async fn keep_asking(context: Arc<Context>, namespace: String, name: String, pub
             if before != reports {
                 context.stores.changes.tell(namespace.clone(), name.clone());
             }
+            history::tell_full_pools(&context, &cluster, &client, &reports).await;
         }
         sleep(if silent.iter().any(SilentPods::is_confirming) { ASK_AGAIN } else { ASK_EVERY }).await;
     }

@@ -8,7 +8,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     names,
-    v1alpha1::postgres_cluster::{CacheWarming, LogFormat, MemoryGuard, ReplicaSource},
+    v1alpha1::postgres_cluster::{ActivityHistory, CacheWarming, LogFormat, MemoryGuard, ReplicaSource},
 };
 use sha2::{Digest, Sha256};
 
@@ -38,6 +38,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         superuser_clients: cluster.superuser_clients,
         is_memory_unguarded: cluster.memory_guard == MemoryGuard::Disabled,
         logs_json: cluster.log_format == LogFormat::Json,
+        keeps_no_history: cluster.activity_history == ActivityHistory::Disabled,
         skips_warming: cluster.cache_warming == CacheWarming::Disabled,
         has_pooler: !cluster.poolers.is_empty(),
         external_passwords: cluster.external_passwords.clone(),

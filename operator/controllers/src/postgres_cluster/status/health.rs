@@ -3,7 +3,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::agent_api::{Incident, InstanceStatus, NOTICEABLE_LAG_MS, ReplicaLag};
-use pgherd_crds::v1alpha1::postgres_cluster::{LastFailover, MemberIncident, MemberStatus};
+use pgherd_crds::v1alpha1::postgres_cluster::{LastFailover, LockHolder, MemberIncident, MemberStatus};
 
 use super::input::StatusInput;
 use crate::clock::render_seconds;
@@ -32,6 +32,7 @@ pub(super) fn add_health(input: &StatusInput<'_>, status: &InstanceStatus, membe
         lag_seconds,
         lag_bytes: lag_bytes.flatten(),
         blocking_pid: health.replay_obstacle.as_ref().filter(|_| is_late).and_then(|obstacle| obstacle.blocking_pid),
+        lock_holder: find_lock_holder(status),
         checksum_failures: failures.map(to_number),
         // A restarted agent has forgotten these; the status has not.
         last_kill: render_incident(health.last_kill.as_ref()).or_else(|| find_earlier_kill(input, &status.pod)),
@@ -40,6 +41,12 @@ pub(super) fn add_health(input: &StatusInput<'_>, status: &InstanceStatus, membe
         last_repair: render_incident(health.last_repair.as_ref()).or_else(|| before?.last_repair.clone()),
         ..member
     }
+}
+
+fn find_lock_holder(status: &InstanceStatus) -> Option<LockHolder> {
+    let root = Some(&status.health.blockage.as_ref()?.root).filter(|root| root.may_be_ended())?;
+    let transaction_start = root.transaction_start.map(|at| at.to_string());
+    Some(LockHolder { pid: root.pid, backend_start: root.backend_start?.to_string(), transaction_start })
 }
 
 /// The newest kill from before the agent's start. With cgroup v2, running out of memory kills the whole container including the agent,

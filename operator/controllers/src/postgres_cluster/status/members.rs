@@ -88,6 +88,7 @@ fn build_silent(input: &StatusInput<'_>, pod: &ObservedPod, before: Option<&Memb
         lag_seconds: None,
         lag_bytes: None,
         blocking_pid: None,
+        lock_holder: None,
         ..before
     }
 }

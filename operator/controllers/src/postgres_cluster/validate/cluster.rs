@@ -17,7 +17,8 @@ use pgherd_crds::{
     names::keys,
     v1alpha1::{
         postgres_cluster::{
-            CacheWarming, DisruptionBudget, LogFormat, MemoryGuard, ReplicaSource, Services, SynchronousMode, WritesGo,
+            ActivityHistory, CacheWarming, DisruptionBudget, LogFormat, MemoryGuard, ReplicaSource, Services,
+            SynchronousMode, WritesGo,
         },
         role::ClusterRole,
     },
@@ -102,6 +103,7 @@ pub struct ValidatedCluster {
     pub memory_guard: MemoryGuard,
     pub log_format: LogFormat,
     pub cache_warming: CacheWarming,
+    pub activity_history: ActivityHistory,
     /// What the Services for clients have besides.
     pub services: Services,
     /// None if the user has turned the NetworkPolicy off.

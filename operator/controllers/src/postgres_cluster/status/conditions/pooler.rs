@@ -63,7 +63,7 @@ pub(super) fn name_refused_settings(input: &StatusInput<'_>) -> Vec<String> {
 }
 
 /// A hint, like [`pooler_secure`]. It is only there while it is False.
-pub(super) fn pools_have_room(input: &StatusInput<'_>) -> Option<Draft> {
+pub(super) fn pools_have_room(input: &StatusInput<'_>, is_blocked: bool) -> Option<Draft> {
     let mut full = Vec::new();
     for (target, seen) in &input.observed.poolers {
         // The operator has just started.
@@ -73,8 +73,9 @@ pub(super) fn pools_have_room(input: &StatusInput<'_>) -> Option<Draft> {
             pools.iter().map(|PoolName { database, role }| format!("role {role} in database {database} at {pooler}")),
         );
     }
+    let cause = if is_blocked { "sessions wait for a lock, and " } else { "" };
     let message =
-        format!("clients wait because all server connections of these pools are in use: {}", name_some(&full));
+        format!("clients wait because {cause}all server connections of these pools are in use: {}", name_some(&full));
     (!full.is_empty()).then(|| Draft::new(POOLS_HAVE_ROOM, Status::False, Reason::PoolFull, message))
 }
 

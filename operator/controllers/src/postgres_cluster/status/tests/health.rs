@@ -215,3 +215,36 @@ fn an_intervention_of_the_memory_guard_is_shown_for_as_long_as_the_agent_reports
     round.health(1).memory_shortage = None;
     assert_eq!(round.next().attention, well.attention);
 }
+
+#[test]
+fn blocked_sessions_and_a_throttled_cpu_get_an_event_and_need_no_attention() {
+    use pgherd_core::load::{Backend, WaitKind, locks::Blockage};
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let before = round.next();
+    let [role, database, application, state] = ["app", "shop", "report", "idle in transaction"].map(String::from);
+    let (backend_start, transaction_start) = (Some(at(0).wall), Some(at(0).wall));
+    let root =
+        Backend { pid: 7, role, database, application, state, backend_start, transaction_start, ..Backend::default() };
+    round.health(0).blockage = Some(Blockage { root: root.clone(), waiting: 11 });
+    round.health(1).throttling_limit = Some(100);
+    let status = round.next();
+    let message = &status.condition("LocksGranted").unwrap().message;
+    let named = "shop-0: 11 sessions wait for a lock behind process 7 (role app, database shop, application report), which is idle in";
+    assert!(message.starts_with(named), "{message}");
+    assert_eq!(status.members[0].lock_holder.as_ref().map(|holder| holder.pid), Some(7));
+    assert_eq!((value(&status, "Ready").0, &status.attention), ("True", &None));
+    assert_eq!(needs_user::list_needs(&status, at(9_000_000).wall), [""; 0]);
+    let events = decide_events(&before, &status);
+    assert_eq!(Vec::from_iter(events.iter().map(|event| event.reason)), ["SessionsBlocked", "CpuThrottled"]);
+    assert_eq!(round.next(), status, "a lasting wait causes no further write");
+
+    round.health(0).blockage = Some(Blockage { root: Backend { wait: WaitKind::Replica, ..root }, waiting: 1 });
+    assert_eq!(
+        round.next().members[0].lock_holder,
+        None,
+        "to end that session would expose a commit that no replica has"
+    );
+    (*round.health(0), *round.health(1)) = Default::default();
+    let status = round.next();
+    assert!(status.condition("LocksGranted").is_none() && status.condition("CpuSufficient").is_none());
+}
