@@ -4,6 +4,7 @@ mod advice;
 mod causes;
 mod hints;
 mod progress;
+mod waits;
 
 use jiff::{Timestamp, Zoned};
 use pgherd_crds::{
@@ -19,7 +20,8 @@ use serde_json::Value;
 
 pub(crate) use self::{
     advice::Loss,
-    hints::{describe_missing_backups, describe_waits},
+    hints::describe_missing_backups,
+    waits::{describe_waits, find_waits},
 };
 use self::{
     advice::{NO_OPERATOR, advise, find_last_resort},
@@ -147,7 +149,8 @@ impl<'a> Diagnosis<'a> {
         }
         let mut hints = find_hints(cluster, now);
         for hint in &mut hints {
-            hint.advice = Some(advise(cluster, &hint.reason, &hint.message));
+            hint.advice =
+                waits::advise(cluster, &hint.reason).or_else(|| Some(advise(cluster, &hint.reason, &hint.message)));
         }
         let doubt = is_unread(cluster).then_some(Doubt::UnreadSpec);
         Self { cluster, state, since, troubles, hints, doubt }

@@ -3,11 +3,11 @@
 use jiff::Zoned;
 use pgherd_crds::{
     Reason,
-    v1alpha1::conditions::{BACKUP_HEALTHY, POOLER_SECURE, POOLS_HAVE_ROOM, RESOURCES_REQUESTED, SCHEDULES_HEALTHY},
+    v1alpha1::conditions::{BACKUP_HEALTHY, POOLER_SECURE, RESOURCES_REQUESTED, SCHEDULES_HEALTHY},
 };
 use serde_json::Value;
 
-use super::Trouble;
+use super::{Trouble, waits::find_waits};
 use crate::{json::Fields, time::age};
 
 /// A killed process is mentioned for so many seconds, as long as a failover is.
@@ -22,8 +22,7 @@ pub(super) fn find_hints(cluster: &Value, now: &Zoned) -> Vec<Trouble> {
         cluster.condition(RESOURCES_REQUESTED, "False"),
     ];
     let lasting = conditions.into_iter().flatten().map(|found| Trouble { since: None, ..Trouble::of(found) });
-    let waits = cluster.condition(POOLS_HAVE_ROOM, "False").map(Trouble::of);
-    waits.into_iter().chain(kills).chain(lasting).collect()
+    find_waits(cluster).map(Trouble::of).chain(kills).chain(lasting).collect()
 }
 
 /// The newest incident that an instance has in this field, if it is recent.
@@ -34,11 +33,6 @@ fn find_last_kill(cluster: &Value, field: &str, reason: Reason, now: &Zoned) -> 
         Some(Trouble::new(reason.as_str(), &message, Some(at)))
     });
     kills.max_by_key(|kill| kill.since)
-}
-
-/// The sentence that takes the place of "All is well" while clients are slow or stuck. It changes no exit code.
-pub(crate) fn describe_waits(cluster: &Value) -> Option<&'static str> {
-    cluster.condition(POOLS_HAVE_ROOM, "False").map(|_| "Clients wait for a full pool.")
 }
 
 /// The sentence that takes the place of "All is well" while the data is not protected by backups.

@@ -1,0 +1,93 @@
+//! Why clients are slow or stuck although the cluster is healthy. These words change no exit code. Pure.
+
+use pgherd_crds::{
+    Reason,
+    v1alpha1::conditions::{LOCKS_GRANTED, WAITS},
+};
+use serde_json::Value;
+
+use crate::json::Fields;
+
+/// The conditions that say so. A cause comes before its effects.
+pub(crate) fn find_waits(cluster: &Value) -> impl Iterator<Item = &Value> {
+    WAITS.into_iter().filter_map(|type_| cluster.condition(type_, "False"))
+}
+
+/// The sentence that takes the place of "All is well".
+pub(crate) fn describe_waits(cluster: &Value) -> Option<&'static str> {
+    Some(match Reason::parse(find_waits(cluster).next()?.text("reason")) {
+        Some(Reason::SessionsBlocked) => "Sessions wait for a lock.",
+        Some(Reason::CpuThrottled) => "Its CPU is throttled.",
+        Some(Reason::PoolFull) => "Clients wait for a full pool.",
+        _ => "Clients wait.",
+    })
+}
+
+/// None where the word's usual advice fits.
+pub(super) fn advise(cluster: &Value, word: &str) -> Option<String> {
+    let name = cluster.name();
+    match Reason::parse(word)? {
+        Reason::PoolFull if cluster.condition(LOCKS_GRANTED, "False").is_some() => Some(format!(
+            "end the wait for the lock first, because blocked sessions fill a pool of any size: `kubectl pgherd top {name}`"
+        )),
+        Reason::SessionsBlocked => {
+            let command = |member: &Value| {
+                let statement = render_termination(member.at("lockHolder"))?;
+                Some(format!("`kubectl pgherd psql {name} {} -- -c \"{statement}\"`", member.text("pod")))
+            };
+            let commands = Vec::from_iter(cluster.items("status.members").iter().filter_map(command));
+            let end = Some(commands.join("; and ")).filter(|commands| !commands.is_empty())?;
+            Some(format!(
+                "see what that session does: `kubectl pgherd top {name}`; if its transaction may be rolled back, end it: {end}"
+            ))
+        }
+        _ => None,
+    }
+}
+
+/// The statement does nothing once that transaction has ended, even if the process ID or the connection is in use again.
+fn render_termination(holder: &Value) -> Option<String> {
+    let (pid, started) = (holder.number("pid")?, holder.time("backendStart")?);
+    let transaction = holder.time("transactionStart").map_or("IS NULL".to_owned(), |at| format!("= '{at}'"));
+    Some(format!(
+        "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = {pid} AND backend_start = '{started}' AND xact_start {transaction}"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use crate::{
+        diagnosis::Diagnosis,
+        screens::{
+            self, Style,
+            tests::{cluster, now, set},
+        },
+    };
+
+    #[test]
+    fn a_lock_is_named_before_the_pool_that_it_fills_and_changes_no_exit_code() {
+        let style = Style { width: Some(80), has_colours: false, now: now(), flags: vec!["-n".into(), "prod".into()] };
+        let mut cluster = set(
+            set(cluster(), "PoolsHaveRoom=False PoolFull", 5, "pool"),
+            "LocksGranted=False SessionsBlocked",
+            9,
+            "lock",
+        );
+        let explain = |cluster: &_| screens::explain(&Diagnosis::new(cluster, false, &now()), &style).join("\n");
+        assert!(!explain(&cluster).contains("pg_terminate_backend"), "the root may be a prepared transaction");
+        let [started, began] = ["2026-12-18T01:00:00.123456Z", "2026-12-18T01:50:00.5Z"];
+        cluster["status"]["members"][0]["lockHolder"] =
+            json!({"pid": 7, "backendStart": started, "transactionStart": began});
+        let text = explain(&cluster);
+        let command = format!(
+            "-n prod -- -c \"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = 7 AND backend_start = '{started}' AND xact_start = '{began}'\"\n"
+        );
+        assert!(text.contains(&command) && text.contains("end the wait for the lock first"), "{text}");
+        assert!(text.find("SessionsBlocked") < text.find("PoolFull"), "{text}");
+        let diagnosis = Diagnosis::new(&cluster, false, &now());
+        assert!(screens::status(&diagnosis, &style)[0].ends_with("Sessions wait for a lock."));
+        assert_eq!(diagnosis.exit_code(), 0);
+    }
+}

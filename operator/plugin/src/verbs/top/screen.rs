@@ -1,0 +1,185 @@
+//! The screen of `top`. Pure.
+
+use pgherd_core::load::{
+    locks::LockQueue,
+    summary::Share,
+    text::{abridge, make_printable},
+};
+
+use super::{
+    chart,
+    conclusion::{describe, name_table},
+    survey::{InstanceLoad, Period, Survey, to_time},
+};
+use crate::{
+    json::Fields,
+    screens::{
+        Style,
+        layout::{table, wrap},
+    },
+    time,
+};
+
+const STATEMENTS: usize = 5;
+const APPLICATIONS: usize = 3;
+const TABLES: usize = 3;
+/// A smaller load would be shown as 0.0.
+const LEAST_SESSIONS: f64 = 0.05;
+/// A few throttled periods are usual under any limit.
+const LEAST_THROTTLED_PERCENT: u64 = 5;
+
+pub(super) fn draw(survey: &Survey<'_>, style: &Style) -> Vec<String> {
+    let sentence = |text: &str| wrap(text, "", "  ", style.width);
+    let facts =
+        survey.instances.iter().flat_map(list_facts).chain(list_pools(survey)).chain(survey.notes.iter().cloned());
+    let cause = survey.find_cause().map(|finding| describe(&finding, survey, style));
+    let no_cause = (survey.total.load.total() > 0).then(|| "These figures point to no single cause.".to_owned());
+    let parts = [
+        chart::draw(survey, &style.now, style.width),
+        [draw_title(survey, style), draw_waits(survey)]
+            .into_iter()
+            .flatten()
+            .flat_map(|text| sentence(&text))
+            .collect(),
+        draw_shares(survey, "STATEMENT", &survey.total.statements, STATEMENTS, style, |share| share.name.clone()),
+        draw_shares(survey, "APPLICATION", &survey.total.applications, APPLICATIONS, style, name_application),
+        survey.instances.iter().flat_map(|instance| draw_queues(instance, survey.period, style)).collect(),
+        facts.flat_map(|fact| sentence(&fact)).collect(),
+        cause.or(no_cause).iter().flat_map(|text| sentence(text)).collect(),
+    ];
+    let lines = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(&String::new());
+    // The agent has cleaned its texts, but a superuser can write into the history's files.
+    lines.iter().map(|line| line.chars().map(make_printable).collect()).collect()
+}
+
+fn draw_title(survey: &Survey<'_>, style: &Style) -> Option<String> {
+    let when = match survey.period.focus() {
+        None => format!("at {}", time::second(style.now.timestamp(), &style.now)),
+        Some((from, to)) => {
+            format!("from {} to {}", time::minute(to_time(from), &style.now), time::minute(to_time(to), &style.now))
+        }
+    };
+    let busy = survey.instances.iter().map(|instance| (&instance.pod, survey.sessions(instance.summary.load.total())));
+    let busy = Vec::from_iter(busy.filter(|(_, sessions)| *sessions >= LEAST_SESSIONS));
+    let places = match busy.as_slice() {
+        [] => String::new(),
+        [(pod, _)] => format!(", on {pod}"),
+        all => format!(
+            " ({})",
+            Vec::from_iter(all.iter().map(|(pod, sessions)| format!("{pod} {sessions:.1}"))).join(", ")
+        ),
+    };
+    let load = match survey.total.load.total() {
+        _ if survey.watched_ms == 0 => "nothing is known".to_owned(),
+        0 => "no session was seen active".to_owned(),
+        ms => format!("{} active sessions on average{places}", render(survey.sessions(ms))),
+    };
+    Some(format!("{} {when}: {load}.", survey.cluster.name()))
+}
+
+fn draw_waits(survey: &Survey<'_>) -> Option<String> {
+    let mut kinds = Vec::from_iter(&survey.total.load.0);
+    kinds.sort_by_key(|(_, ms)| std::cmp::Reverse(**ms));
+    let parts = Vec::from_iter(
+        kinds.into_iter().map(|(kind, ms)| format!("{} {}", chart::present(*kind).1, render(survey.sessions(*ms)))),
+    );
+    (!parts.is_empty()).then(|| format!("By kind of wait: {}.", parts.join(", ")))
+}
+
+fn render(sessions: f64) -> String {
+    if sessions < LEAST_SESSIONS { "<0.1".to_owned() } else { format!("{sessions:.1}") }
+}
+
+fn draw_shares(
+    survey: &Survey<'_>,
+    heading: &str,
+    shares: &[Share],
+    count: usize,
+    style: &Style,
+    name: fn(&Share) -> String,
+) -> Vec<String> {
+    let shown = shares.get(..count).unwrap_or(shares);
+    let kind = |share: &Share| share.load.main_kind().map_or("", |kind| chart::present(kind).1);
+    let margin = "SESSIONS    ".len() + shown.iter().map(|share| kind(share).len()).fold("MOSTLY".len(), usize::max);
+    let row = |share: &Share| {
+        let name = abridge(&name(share), style.width.map_or(usize::MAX, |width| width - margin));
+        vec![format!("{:>8}", render(survey.sessions(share.load.total()))), kind(share).to_owned(), name]
+    };
+    let mut rows = Vec::from_iter(shown.iter().map(row));
+    if !rows.is_empty() {
+        rows.insert(0, ["SESSIONS", "MOSTLY", heading].map(String::from).to_vec());
+    }
+    let rest = survey.sessions(survey.total.load.total().saturating_sub(shown.iter().map(|it| it.load.total()).sum()));
+    rows.extend(
+        (rest >= LEAST_SESSIONS).then(|| vec![format!("{rest:>8.1}"), String::new(), "(all others)".to_owned()]),
+    );
+    table(&rows, style.width)
+}
+
+fn name_application(share: &Share) -> String {
+    let name = if share.name.is_empty() { "(no name)" } else { &share.name };
+    let role = if share.role.is_empty() { String::new() } else { format!(", role {}", share.role) };
+    format!("{name}{role}, database {}", share.database)
+}
+
+/// The past has the queues of its worst moment.
+fn draw_queues(instance: &InstanceLoad, period: Period, style: &Style) -> Vec<String> {
+    let Some(first) = instance.summary.queues.first() else { return Vec::new() };
+    let when =
+        if period == Period::Present { String::new() } else { format!(" at {}", time::second(first.at, &style.now)) };
+    let trees = instance.summary.queues.iter().flat_map(|queue| draw_queue(queue, style));
+    [format!("Lock queues on {}{when}:", instance.pod)].into_iter().chain(trees).collect()
+}
+
+fn draw_queue(queue: &LockQueue, style: &Style) -> Vec<String> {
+    let root = &queue.root;
+    let mut title = vec![root.describe()];
+    title.extend(Some(root.state.clone()).filter(|state| !state.is_empty()));
+    title.extend(
+        root.transaction_start
+            .map(|at| format!("transaction open for {}", time::span(queue.at.duration_since(at).as_secs()))),
+    );
+    let mut lines = wrap(&title.join(", "), "", "  ", style.width);
+    let fit = |label: String, statement: &str| {
+        let room = style.width.map_or(usize::MAX, |width| width.saturating_sub(label.chars().count()).max(10));
+        label + &abridge(statement, room)
+    };
+    if !root.statement.is_empty() {
+        lines.push(fit(format!("  {}: ", if root.state == "active" { "runs" } else { "ran last" }), &root.statement));
+    }
+    for waiter in &queue.waiters {
+        let who = if waiter.sessions == 1 {
+            format!("process {} waits", waiter.pid)
+        } else {
+            format!("{} sessions wait", waiter.sessions)
+        };
+        let waited = time::span((waiter.waited_ms / 1_000).cast_signed());
+        lines.push(fit(
+            format!("  {}`- {who} {waited}: ", "   ".repeat(waiter.depth.clamp(1, 8) - 1)),
+            &waiter.statement,
+        ));
+    }
+    let more = queue.waiting.saturating_sub(queue.waiters.iter().map(|waiter| waiter.sessions).sum());
+    lines.extend((more > 0).then(|| format!("  `- {more} more")));
+    lines
+}
+
+fn list_facts(instance: &InstanceLoad) -> Vec<String> {
+    let (pod, percent) = (&instance.pod, instance.throttled_percent());
+    let throttled = instance.summary.throttled.filter(|_| percent >= LEAST_THROTTLED_PERCENT);
+    let limit = throttled
+        .map(|it| format!("{pod} reached its CPU limit of {}m in {percent}% of the periods.", it.limit_millicores));
+    let often = instance.summary.scans.iter().filter(|scans| scans.is_often()).take(TABLES);
+    limit
+        .into_iter()
+        .chain(often.map(|scans| format!("{pod} read all of {} {} times.", name_table(scans), scans.times())))
+        .collect()
+}
+
+fn list_pools<'a>(survey: &'a Survey<'_>) -> impl Iterator<Item = String> + 'a {
+    survey
+        .total
+        .full_pools
+        .iter()
+        .map(|pool| format!("Clients waited for the pool of role {} in database {}.", pool.role, pool.database))
+}
