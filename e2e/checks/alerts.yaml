@@ -142,6 +142,22 @@ tests:
           - {labels: '{alertname="PostgresNeedsYou", cluster="idle", reason="ClaimDeleted"}', value: 1}
           - {labels: '{alertname="PostgresNeedsYou", cluster="shop", reason="StatementFailed"}', value: 1}
 
+  - name: two writers after a move raise an alert, and so does WAL that piles up on a source
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_leader{pod="pgherd-a"}', values: '1x40'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="shop",reason="FormerServerWrites"}', values: '1x40'}
+      - {series: 'pgherd_cluster_needs_user{namespace="web",cluster="shop",reason="FormerServerWrites"}', values: '1x40'}
+      - {series: 'pgherd_cluster_migration_source_wal_bytes{namespace="web",cluster="growing"}', values: '0+100000000x40'}
+      - {series: 'pgherd_cluster_migration_source_wal_bytes{namespace="web",cluster="shrinking"}', values: '9000000000-100000000x40'}
+      - {series: 'pgherd_cluster_migration_source_wal_bytes{namespace="web",cluster="small"}', values: '0+1000000x40'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="PostgresFormerServerWrites", cluster="shop"}', value: 1}
+          - {labels: '{alertname="PostgresMigrationKeepsWal", cluster="growing"}', value: 1}
+
   - name: a displaced cluster raises an alert at once
     interval: 1m
     input_series:
@@ -245,3 +261,21 @@ tests:
         eval_time: 10m
         exp_samples:
           - {labels: '{cluster="full"}', value: 1}
+
+  - name: words about waiting clients raise their alerts when they last, and a full pool raises one alert with or without its own metrics
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_cluster_clients_wait{namespace="web",cluster="locked",reason="SessionsBlocked"}', values: '1x15'}
+      - {series: 'pgherd_cluster_clients_wait{namespace="web",cluster="limited",reason="CpuThrottled"}', values: '1x15'}
+      - {series: 'pgherd_cluster_clients_wait{namespace="web",cluster="batch",reason="CpuThrottled"}', values: '_x10 1x5'}
+      - {series: 'pgherd_cluster_clients_wait{namespace="web",cluster="unscraped",reason="PoolFull"}', values: '1x15'}
+      - {series: 'pgherd_cluster_clients_wait{namespace="web",cluster="scraped",reason="PoolFull"}', values: '1x15'}
+      - {series: 'pgbouncer_pools_client_maxwait_seconds{namespace="web",cluster="scraped",database="app",user="app"}', values: '3x15'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing",cluster!=""})'
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="PostgresSessionsBlocked", cluster="locked"}', value: 1}
+          - {labels: '{alertname="PostgresCpuThrottled", cluster="limited"}', value: 1}
+          - {labels: '{alertname="PostgresPoolerClientsWait", cluster="unscraped"}', value: 1}
+          - {labels: '{alertname="PostgresPoolerClientsWait", cluster="scraped"}', value: 1}

@@ -3,8 +3,9 @@
 use std::{error::Error, path::PathBuf, process::ExitCode};
 
 use clap::{Parser, Subcommand};
-use pgherd_agent::postgres::extensions::copy;
+use pgherd_agent::{base::layout::Layout, observe::load::socket::show_load, postgres::extensions::copy};
 use pgherd_controllers::settings::OperatorArgs;
+use pgherd_core::load::history::LoadRequest;
 
 use crate::commands::standalone::{
     self, BackupArgs, FetchDumpArgs, FetchWalArgs, LocationArgs, LossesArgs, PruneArgs, RestoreArgs, StoreArgs,
@@ -94,7 +95,11 @@ pub enum Command {
     UpgradeHelper,
     /// Compares the two servers of a migration, for `kubectl pgherd compare`.
     #[command(hide = true)]
-    CompareMigration,
+    CompareMigration {
+        /// Also compares the schemas, and names the databases that stay behind.
+        #[arg(long)]
+        schemas: bool,
+    },
     /// Has a program of the instance's own version run there, for pg_upgrade beside it.
     #[command(hide = true, disable_help_flag = true)]
     FormerProgram {
@@ -120,6 +125,14 @@ pub enum Command {
     /// Makes an idle standby look for new WAL at once. The plugin runs it before a regional switchover.
     #[command(hide = true)]
     ExpectWal,
+    /// Prints the load of this instance as lines of JSON, for `kubectl pgherd top`. Without flags, it prints the present.
+    #[command(hide = true)]
+    ShowLoad {
+        #[arg(long, requires = "to_ms")]
+        from_ms: Option<i64>,
+        #[arg(long, requires = "from_ms")]
+        to_ms: Option<i64>,
+    },
     /// Prints the custom resource definitions as YAML.
     Crds,
 }
@@ -163,7 +176,7 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::ExtensionCheck => Ok(pgherd_agent::postgres::extensions::check::run()?),
         Command::Pooler => Ok(pgherd_agent::features::pooler::run()),
         Command::PoolerVersion => Ok(pgherd_agent::features::pooler::version::run()),
-        Command::CompareMigration => Ok(pgherd_agent::features::migration::compare::run()?),
+        Command::CompareMigration { schemas } => Ok(pgherd_agent::features::migration::compare::run(schemas)?),
         Command::UpgradeHelper => Ok(pgherd_agent::features::upgrade::helper::serve()?),
         Command::FormerProgram { folder, program, arguments } => {
             Ok(pgherd_agent::features::upgrade::old_programs::call(&folder, &program, arguments)?)
@@ -171,6 +184,11 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::ArchiveWal { path, name } => Ok(pgherd_agent::archive_wal(&path, &name)),
         Command::RestoreWal { name, path } => Ok(pgherd_agent::restore_wal(&name, &path)),
         Command::ExpectWal => Ok(pgherd_agent::expect_wal()),
+        Command::ShowLoad { from_ms, to_ms } => {
+            let past = from_ms.zip(to_ms).map(|(from_ms, to_ms)| LoadRequest::Past { from_ms, to_ms });
+            show_load(&Layout::pod(), past.unwrap_or(LoadRequest::Present), &mut std::io::stdout().lock())?;
+            Ok(ExitCode::SUCCESS)
+        }
         Command::Crds => print_crds(),
     }
 }

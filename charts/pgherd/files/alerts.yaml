@@ -128,6 +128,24 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} lacks commits that it once had"
           description: "They can be opened in a copy for 14 days. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgrescommitslost"
+      - alert: PostgresFormerServerWrites
+        expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="FormerServerWrites"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }} and the server that it has moved from both take writes"
+          description: "Each server lacks the writes of the other. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgresformerserverwrites"
+      - alert: PostgresMigrationKeepsWal
+        expr: |
+          max by (namespace, cluster) (pgherd_cluster_migration_source_wal_bytes) > 1024 ^ 3
+            and max by (namespace, cluster) (pgherd_cluster_migration_source_wal_bytes)
+              > min by (namespace, cluster) (min_over_time(pgherd_cluster_migration_source_wal_bytes[6h]))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The source of {{ $labels.namespace }}/{{ $labels.cluster }} keeps {{ $value | humanize1024 }}B of WAL for the migration"
+          description: "That WAL can fill the source's disk. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgresmigrationkeepswal"
       - alert: PostgresClaimDeleted
         expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="ClaimDeleted"}) == 1
         for: 1m
@@ -158,11 +176,27 @@ groups:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }} has ended a client for lack of memory"
           description: "The condition MemorySufficient names the instance. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgresmemoryshort"
+      - alert: PostgresSessionsBlocked
+        expr: max by (namespace, cluster) (pgherd_cluster_clients_wait{reason="SessionsBlocked"}) == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Sessions of {{ $labels.namespace }}/{{ $labels.cluster }} have been waiting for a lock for minutes"
+          description: "The condition LocksGranted names the session that holds them up. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgressessionsblocked"
+      - alert: PostgresCpuThrottled
+        expr: max by (namespace, cluster) (pgherd_cluster_clients_wait{reason="CpuThrottled"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The CPU limit slows {{ $labels.namespace }}/{{ $labels.cluster }} down"
+          description: "The condition CpuSufficient names the instance and its limit. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgrescputhrottled"
       # The words in the second line have alerts of their own.
       - alert: PostgresNeedsYou
         expr: |
           max by (namespace, cluster, reason) (pgherd_cluster_needs_user) == 1
-            unless on (namespace, cluster, reason) pgherd_cluster_attention{reason=~"VolumeNearlyFull|PoolerLoginFails|ArchiveRefused|CommitsLost|ClaimDeleted|CertificateExpiring|CertificateExpired"}
+            unless on (namespace, cluster, reason) pgherd_cluster_attention{reason=~"VolumeNearlyFull|PoolerLoginFails|ArchiveRefused|CommitsLost|FormerServerWrites|ClaimDeleted|CertificateExpiring|CertificateExpired"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -261,11 +295,15 @@ groups:
           summary: "Query {{ $labels.query }} of {{ $labels.source }} gives {{ $labels.namespace }}/{{ $labels.cluster }} no metrics"
           description: "The log of an instance says why; if the query is malformed, so does an Event. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgresqueryfails"
+      # The second part covers a cluster whose poolers are not scraped.
       - alert: PostgresPoolerClientsWait
-        expr: max by (namespace, cluster, database, user) (pgbouncer_pools_client_maxwait_seconds) > 1
+        expr: |
+          max by (namespace, cluster, database, user) (pgbouncer_pools_client_maxwait_seconds) > 1
+            or (max by (namespace, cluster) (pgherd_cluster_clients_wait{reason="PoolFull"})
+              unless on (namespace, cluster) pgbouncer_pools_client_maxwait_seconds)
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Clients of {{ $labels.user }} wait {{ $value | humanizeDuration }} in the pooler of {{ $labels.namespace }}/{{ $labels.cluster }}"
-          description: "No server connection to {{ $labels.database }} is free. End long transactions, or raise default_pool_size. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          summary: "Clients {{ if $labels.user }}of {{ $labels.user }} wait {{ $value | humanizeDuration }}{{ else }}wait{{ end }} in the pooler of {{ $labels.namespace }}/{{ $labels.cluster }}"
+          description: "No server connection {{ with $labels.database }}to {{ . }} {{ end }}is free. End long transactions, or raise default_pool_size. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgrespoolerclientswait"

@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 32] = [
+pub(super) const ALERTS: [(&str, &str, &str); 36] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may become the primary](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -59,6 +59,16 @@ pub(super) const ALERTS: [(&str, &str, &str); 32] = [
         EXPLAIN,
     ),
     (
+        "PostgresFormerServerWrites",
+        "after a move, [both servers take writes](move.md#if-both-servers-take-writes)",
+        EXPLAIN,
+    ),
+    (
+        "PostgresMigrationKeepsWal",
+        "a [hosted source](move-from-hosted.md#the-wal-on-the-source) keeps a growing amount of WAL for a migration",
+        "check the source's free space, and read `status.migration`: `kubectl describe pgc CLUSTER`",
+    ),
+    (
         "PostgresClaimDeleted",
         "the primary's [volume claim is being deleted](volumes.md#if-a-claim-is-deleted-by-mistake)",
         EXPLAIN,
@@ -68,6 +78,16 @@ pub(super) const ALERTS: [(&str, &str, &str); 32] = [
     (
         "PostgresMemoryShort",
         "a client [was ended for lack of memory](operate.md#a-query-that-needs-too-much-memory)",
+        EXPLAIN,
+    ),
+    (
+        "PostgresSessionsBlocked",
+        "sessions have been [waiting for a lock](slow.md#a-session-holds-a-lock) for three minutes",
+        EXPLAIN,
+    ),
+    (
+        "PostgresCpuThrottled",
+        "an instance has been [paused at its CPU limit](slow.md#the-cpu-is-throttled) for over ten minutes",
         EXPLAIN,
     ),
     (

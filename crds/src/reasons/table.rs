@@ -152,6 +152,12 @@ reasons! {
     TakeOverBlocked => NeedsYou, "something would break if the standby took over from its source",
         "correct what the message names, on the source or in the manifest: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#3-check-what-would-break";
     ReadyToTakeOver => Fine, "the standby follows its source, and has found no obstacle to its promotion", "", "move-by-streaming.md#4-take-over";
+    ClientsLockedOut => Notice, "the promotion would lock clients of the source out, by a password or by TLS. That does not block it",
+        "correct the password's Secret, or set `spec.tls.mode: Optional`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#3-check-what-would-break";
+    OutsideReplicaStalled => NeedsYou, "the replica outside the cluster is connected, but has replayed nothing for a minute",
+        "read that server's log, and don't promote it. Its position is in `kubectl pgherd status CLUSTER`", "move-by-streaming.md#the-way-back";
+    OutsideReplicaGone => Notice, "the replica outside the cluster was connected, and has been away for two minutes",
+        "start it, and read its log. If you no longer need it, remove `spec.outsideReplica`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#the-way-back";
     ForeignVoter => NeedsYou, "a client has streamed WAL with the name or the slot of an instance, and pgherd has disconnected it",
         "give that client its own `application_name` and slot, or remove `spec.outsideReplica`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#the-way-back";
     PromotionPending => Passing, "the standby does not have what `promote` demands yet",
@@ -171,6 +177,9 @@ reasons! {
     RetirementUndone => NeedsYou, "a retired cluster serves again, and its standby may take writes too",
         "make sure that no standby was promoted, and then set the annotation `pgherd.dev/retirement` as the message says",
         "standby.md#an-old-manifest-over-the-volumes";
+    FormerServerWrites => NeedsYou, "after a move, both servers take writes, and each lacks those of the other",
+        "lead the applications to one server, and copy the rows that they wrote to the other one. The message names it: `kubectl describe pgc CLUSTER`",
+        "move.md#if-both-servers-take-writes";
     Retiring => Passing, "the cluster archives its last WAL and stops, so that its standby can be promoted",
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#a-regional-switchover";
     RetirementBlocked => NeedsYou, "the cluster can't be retired yet",
@@ -288,7 +297,7 @@ reasons! {
         "remove the obstacle that the message names, or revert the change: `kubectl edit pgc CLUSTER`";
     RestoreRolledBack => NeedsYou, "a restore in place was given up, and the data from before serves again",
         "remove the cause and set a new `spec.restore.id`, or remove `spec.restore`: `kubectl edit pgc CLUSTER`";
-    MigrationFailing => NeedsYou, "a migration can't copy a table or apply a change, and tries again until the cause is gone",
+    MigrationFailing => NeedsYou, "a migration can't copy a table, apply a change or move the writes, and tries again until the cause is gone",
         "correct what the message names. For a schema change, first run `SET pgherd.migration_guard = off`, and make it on both servers: `kubectl pgherd psql CLUSTER`",
         "move.md#if-a-table-fails";
     UpgradeFailed => NeedsYou, "the major upgrade failed, and the old version is serving again",
@@ -304,7 +313,7 @@ reasons! {
     DatabaseDropped => NeedsYou, "the application's database was dropped",
         "find the drop in this list, and undo it before the primary restarts: `kubectl pgherd look CLUSTER`", "troubleshoot.md#the-applications-database-is-gone";
     SessionRefused => NeedsYou, "PostgreSQL refuses pgherd's own session",
-        "pgherd repairs the role and the database `postgres` within seconds. If the word stays, read why: `kubectl logs POD -c postgres`", "troubleshoot.md#postgresql-refuses-pgherd";
+        "a primary repairs the role and the database `postgres` by itself, but a standby needs the repair on its source. If the word stays, read why: `kubectl logs POD -c postgres`", "troubleshoot.md#postgresql-refuses-pgherd";
     ConnectionsTaken => NeedsYou, "all connections of an instance are taken, so it refuses new clients",
         "make the applications' pools smaller, add a pooler in mode `Transaction`, or raise `max_connections`: `kubectl edit pgc CLUSTER`", "troubleshoot.md#all-connections-are-taken";
     HousekeepingFailed => NeedsYou, "the primary serves, but pgherd can't make its own roles, or the application's role or database",
@@ -338,6 +347,10 @@ reasons! {
         "restore its Secret, or have pgherd create a new authority: `kubectl delete secret CLUSTER-ca CLUSTER-tls`";
     PoolerVulnerable => Notice, "a pooler runs a PgBouncer in which a client can act as another role",
         "set the pooler's `image` to one with PgBouncer 1.26.2 or later, or set its `mode` to `Session`";
+    SessionsBlocked => Notice, "one transaction has held up other sessions for a minute, because they need its locks",
+        "see who waits for whom, and end the transaction at the root: `kubectl pgherd top CLUSTER`", "slow.md#a-session-holds-a-lock";
+    CpuThrottled => Notice, "for two minutes, an instance has been paused at its CPU limit in most periods",
+        "see which statements use the CPU: `kubectl pgherd top CLUSTER`; or raise or remove the CPU limit in `spec.resources`: `kubectl edit pgc CLUSTER`", "slow.md#the-cpu-is-throttled";
     PoolFull => Notice, "clients of a pooler have been waiting for a minute, because all connections of their pool are in use",
         "end long transactions, use the mode `Transaction`, or raise `default_pool_size`: `kubectl edit pgc CLUSTER`", "pooler.md#the-size-of-the-pools";
     PoolerFailing => NeedsYou, "PgBouncer's pods don't become ready", "read their Events: `kubectl describe pod CLUSTER-pooler`";

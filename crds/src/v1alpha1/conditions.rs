@@ -34,6 +34,12 @@ pub const VOLUMES_STAY: &str = "VolumesStay";
 pub const POOLER_AVAILABLE: &str = "PoolerAvailable";
 /// No clients of a pooler have been waiting for a minute. A hint, and only there while it is False.
 pub const POOLS_HAVE_ROOM: &str = "PoolsHaveRoom";
+/// No transaction has held other sessions up for a minute. A hint, and only there while it is False.
+pub const LOCKS_GRANTED: &str = "LocksGranted";
+/// The CPU limit does not pause any instance most of the time. A hint, and only there while it is False.
+pub const CPU_SUFFICIENT: &str = "CpuSufficient";
+/// The hints that say why clients are slow or stuck. Each can cause those after it.
+pub const WAITS: [&str; 3] = [LOCKS_GRANTED, CPU_SUFFICIENT, POOLS_HAVE_ROOM];
 /// No pooler runs a PgBouncer with a known flaw that matters in its mode. A hint, and only there while it is False.
 pub const POOLER_SECURE: &str = "PoolerSecure";
 /// No part of the spec is left out or looks mistyped. Only there while it is False.
@@ -90,3 +96,7 @@ pub const RESTORED_ON_CREATE: &str = "RestoredOnCreate";
 pub const HISTORY_COMPLETE: &str = "HistoryComplete";
 /// No client has connected with the name or the slot of an instance in the last ten minutes. Only there while it is False.
 pub const VOTERS_GENUINE: &str = "VotersGenuine";
+/// The standby of a running server would admit that server's clients after its promotion. Only there while it is False.
+pub const CLIENTS_ADMITTED: &str = "ClientsAdmitted";
+/// The replica of `spec.outsideReplica` replays the primary's WAL. Only there while it is False.
+pub const OUTSIDE_REPLICA_CURRENT: &str = "OutsideReplicaCurrent";

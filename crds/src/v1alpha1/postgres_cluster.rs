@@ -34,7 +34,9 @@ pub use self::{
     },
     ca_replacement::CaReplacementStatus,
     deletion::ClusterDeletionPolicy,
-    migration::{Migration, MigrationSource, MigrationStatus, WritesGo},
+    migration::{
+        Migration, MigrationLeaveOut, MigrationRename, MigrationSource, MigrationStatus, MigrationWayBack, WritesGo,
+    },
     mirror::{Mirror, MirrorStatus},
     monitoring::{Monitoring, QueriesSource},
     moving_in::{
@@ -50,17 +52,17 @@ pub use self::{
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},
     pooler::{PoolMode, Pooler},
     postgresql::{
-        CacheWarming, ExtensionImage, HbaMethod, HbaRule, LogFormat, MemoryGuard, OutsideReplica, Postgresql, Tls,
-        TlsMode,
+        ActivityHistory, CacheWarming, ExtensionImage, HbaMethod, HbaRule, LogFormat, MemoryGuard, OutsideReplica,
+        Postgresql, Tls, TlsMode,
     },
     scripts::{Script, ScriptRun, ScriptStatus},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     standby::{Promote, Standby, StandbyStatus},
     status::{
         ArchiveFailure, CertificateStatus, ChangesStatus, DivergentStatus, EarlierFailover, EffectiveValues,
-        ElectionStatus, FailoverCandidate, LastBackup, LastFailover, LogicalSlotStatus, MemberIncident, MemberProgress,
-        MemberSource, MemberStatus, OperatorStatus, PostgresClusterStatus, RecoveryStatus, RequestStatus,
-        RestorableStatus, RestoreStatus, SwitchoverStatus, SynchronousStatus, VolumeUsage,
+        ElectionStatus, FailoverCandidate, LastBackup, LastFailover, LockHolder, LogicalSlotStatus, MemberIncident,
+        MemberProgress, MemberSource, MemberStatus, OperatorStatus, PostgresClusterStatus, RecoveryStatus,
+        RequestStatus, RestorableStatus, RestoreStatus, SwitchoverStatus, SynchronousStatus, VolumeUsage,
     },
     updates::{MajorVersion, RolloutStatus, UpdateStrategy, UpdateWindow, Updates, UpgradeStatus},
 };
@@ -111,7 +113,9 @@ use super::{role::ClusterRole, shared::LocalReference};
     validation = Rule::new("!has(oldSelf.status) || !has(oldSelf.status.systemId) || (has(self.spec.runAs) ? has(oldSelf.spec.runAs) && self.spec.runAs == oldSelf.spec.runAs : !has(oldSelf.spec.runAs))")
         .message("runAs cannot be changed once the cluster has its database, because PostgreSQL opens only its own user's files: restore a backup into a new cluster"),
     validation = Rule::new("!has(self.spec.migration) || !has(oldSelf.spec.migration) || self.spec.migration.from == oldSelf.spec.migration.from || !has(oldSelf.status) || !has(oldSelf.status.migration) || !(oldSelf.status.migration.phase in ['Copying', 'Following', 'Leading'])")
-        .message("migration.from cannot be changed once databases have begun to come over: remove migration first")
+        .message("migration.from cannot be changed once databases have begun to come over: remove migration first"),
+    validation = Rule::new("!has(self.spec.migration) || !has(oldSelf.spec.migration) || !has(oldSelf.status) || !has(oldSelf.status.migration) || !(oldSelf.status.migration.phase in ['Copying', 'Following', 'Leading']) || (!(has(oldSelf.spec.migration.rename) && has(oldSelf.spec.migration.rename.postgresDatabase)) || has(self.spec.migration.rename) && has(self.spec.migration.rename.postgresDatabase) && self.spec.migration.rename.postgresDatabase == oldSelf.spec.migration.rename.postgresDatabase) && (has(oldSelf.spec.migration.rename) && has(oldSelf.spec.migration.rename.postgresRole) ? has(self.spec.migration.rename) && has(self.spec.migration.rename.postgresRole) && self.spec.migration.rename.postgresRole == oldSelf.spec.migration.rename.postgresRole : !(has(self.spec.migration.rename) && has(self.spec.migration.rename.postgresRole))) && (has(oldSelf.spec.migration.leaveOut) && has(oldSelf.spec.migration.leaveOut.schemas) ? has(self.spec.migration.leaveOut) && has(self.spec.migration.leaveOut.schemas) && self.spec.migration.leaveOut.schemas == oldSelf.spec.migration.leaveOut.schemas : !(has(self.spec.migration.leaveOut) && has(self.spec.migration.leaveOut.schemas))) && (has(oldSelf.spec.migration.leaveOut) && has(oldSelf.spec.migration.leaveOut.extensions) ? has(self.spec.migration.leaveOut) && has(self.spec.migration.leaveOut.extensions) && self.spec.migration.leaveOut.extensions == oldSelf.spec.migration.leaveOut.extensions : !(has(self.spec.migration.leaveOut) && has(self.spec.migration.leaveOut.extensions)))")
+        .message("migration.rename, leaveOut.schemas and leaveOut.extensions cannot be changed once the schemas are copied: remove migration first, and begin again with a new cluster")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.synchronous) || self.synchronous.mode == 'Off' || self.instances == 0 || (has(self.synchronous.replicas) ? self.synchronous.replicas : 1) < self.instances")

@@ -7,6 +7,8 @@
 pub mod agent_api;
 pub mod backup;
 pub mod cluster;
+pub mod load;
+pub mod moving;
 pub mod pooling;
 pub mod postgres;
 pub mod quantity;

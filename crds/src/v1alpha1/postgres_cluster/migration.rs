@@ -13,13 +13,75 @@ use crate::v1alpha1::shared::LocalReference;
 pub struct Migration {
     /// The server that the databases come from.
     pub from: MigrationSource,
-    /// The databases to copy. Default: all except `postgres`.
+    /// The databases to copy. Default: all except `postgres` and those of a hosted service itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 63)))]
     pub databases: Option<Vec<String>>,
     /// Which server takes writes; the other one follows. Default: `Source`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writes: Option<WritesGo>,
+    /// Other names for the source's database `postgres` and role `postgres`, because this cluster has its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rename: Option<MigrationRename>,
+    /// What stays behind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leave_out: Option<MigrationLeaveOut>,
+    /// Superusers whose sessions don't make the move of the writes wait, such as that of a monitoring agent. pgherd can't keep a
+    /// superuser from writing to the former server, and such writes don't reach the other one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 63)))]
+    pub accepted_superusers: Option<Vec<String>>,
+    /// Where the source reaches this cluster's primary, to follow it after the move. Without this, a source with a superuser's login
+    /// uses the names of the pods, and the move from any other source is final.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub way_back: Option<MigrationWayBack>,
+}
+
+/// Other names for what the source calls `postgres`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MigrationRename {
+    /// Copies the source's database `postgres` into a database with this name. Default: it stays behind.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub postgres_database: Option<String>,
+    /// Only for a login that is no superuser: the ordinary role that gets the objects and grants of the source's role `postgres`.
+    /// Default: `former_postgres`, with a number if a server has that role already.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub postgres_role: Option<String>,
+}
+
+/// What a migration leaves behind.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MigrationLeaveOut {
+    /// Schemas that are not copied from any database, with all that is in them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 63)))]
+    pub schemas: Option<Vec<String>>,
+    /// Extensions that are not created here.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 63)))]
+    pub extensions: Option<Vec<String>>,
+    /// Only for a login that is no superuser: roles that need not log in here with their present passwords. The writes move although
+    /// they are in use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 100), inner(length(min = 1, max = 63)))]
+    pub logins: Option<Vec<String>>,
+}
+
+/// An address of this cluster's primary outside Kubernetes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MigrationWayBack {
+    /// One host name or IP address, such as that of a load balancer.
+    #[schemars(length(min = 1, max = 253), pattern(r"^[A-Za-z0-9._:-]+$"))]
+    pub host: String,
+    /// Default: 5432.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: Option<u16>,
 }
 
 /// The server that databases come from.
@@ -30,7 +92,7 @@ pub struct MigrationSource {
     /// A PostgresCluster in this namespace. Once writes go to this cluster, the Services of that one lead here as well.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_ref: Option<LocalReference>,
-    /// Secret with `uri`, the connection string of a superuser, and `ca.crt`, the CA of the server's certificate.
+    /// Secret with `uri`, the connection string of a superuser or of a login for pgherd alone, and `ca.crt`, the CA of the server's certificate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_secret_ref: Option<LocalReference>,
 }
@@ -70,4 +132,14 @@ pub struct MigrationStatus {
     /// The Secret that says how the other server is reached.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_secret: Option<String>,
+    /// The tables that clients have written on the server that should only follow. The other server lacks these writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_server_writes: Option<String>,
+    /// With a login that is no superuser: the WAL that the source keeps for this cluster, in bytes, and rounded down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_wal_bytes: Option<i64>,
+    /// `sslmode=verify-ca` in the Secret has its usual meaning. A migration that pgherd 0.10.0 has begun keeps checking the server's
+    /// name too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allows_verify_ca: bool,
 }

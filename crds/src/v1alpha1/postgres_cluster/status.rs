@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     failovers::{EarlierFailover, ElectionStatus, FailoverCandidate, LastFailover},
-    members::{DivergentStatus, MemberIncident, MemberProgress, MemberSource, MemberStatus, VolumeUsage},
+    members::{DivergentStatus, LockHolder, MemberIncident, MemberProgress, MemberSource, MemberStatus, VolumeUsage},
     slots::LogicalSlotStatus,
 };
 use super::{

@@ -31,6 +31,11 @@ pub async fn load(server: &impl Clients) -> io::Result<()> {
     psql(server, "postgres", include_str!("fixture.sql")).await.map(drop)
 }
 
+/// Runs `deployment.sql`, which changes indexes concurrently, truncates a table, and writes as a superuser.
+pub async fn deploy(server: &impl Clients) -> io::Result<()> {
+    psql(server, "shop", include_str!("deployment.sql")).await.map(drop)
+}
+
 /// The kinds of the fixture owner's code that a superuser has run, such as `trigger`.
 pub async fn list_superuser_runs(server: &impl Clients) -> io::Result<Vec<String>> {
     Ok(psql(server, "shop", "TABLE audit.superuser_runs ORDER BY 1").await?.lines().map(str::to_owned).collect())

@@ -1,7 +1,7 @@
 //! The agent's HTTPS API. Every client shows a certificate of the cluster's CA; only the operator's may change anything.
 //! The status is a copy of what is known, so it is answered at once even when PostgreSQL is frozen.
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 
 use axum::{
     Json, Router,
@@ -19,12 +19,15 @@ use hyper_util::{
 use pgherd_backup::os::set_user_timeout;
 use pgherd_core::{
     agent_api::{
-        AgentError, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MAX_SCRIPT_BYTES, MigrationReport,
-        MigrationRequest, OPERATOR_CN, PagesRequest, PromiseRequest, REPLICATION_ROLE, RestoreAnswer, RestoreQuestion,
-        ScriptRecord, ScriptsReport, ScriptsRequest, SealRequest, UpgradeAnswer, UpgradeQuestion,
+        AgentError, ArchiveBarrier, BackupCheck, CLIENTS_PATH, ClientsQuestion, ClientsReport, FORMER_SERVER_PATH,
+        FormerHost, FormerServerQuestion, HEARTBEAT, InstanceStatus, MAX_SCRIPT_BYTES, MIGRATION_WITH_OPTIONS_PATH,
+        MigrationReport, MigrationRequest, OPERATOR_CN, PagesRequest, PoolName, PromiseRequest, REPLICATION_ROLE,
+        RestoreAnswer, RestoreQuestion, ScriptRecord, ScriptsReport, ScriptsRequest, SealRequest, UpgradeAnswer,
+        UpgradeQuestion,
     },
     backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest},
     cluster::failsafe::PeerPromise,
+    load::FULL_POOLS_PATH,
     postgres::roles::{RolesReport, RolesRequest, tenants},
 };
 use pgherd_protocol::trust::CERTIFICATES_PATH;
@@ -45,11 +48,8 @@ use crate::{
         restorability::recovery_window::check_backups,
         upload::barrier::{BarrierError, pass_archive_barrier},
     },
-    base::causes::describe_chain,
-    features::{
-        migration::{MigrationError, migrate},
-        scripts, upgrade, warming,
-    },
+    base::{causes::describe_chain, clock::wall_time},
+    features::{migration::migrate, scripts, upgrade, warming},
     lease::promise_book::PromiseError,
     network::{
         plain::bind_any,
@@ -59,6 +59,7 @@ use crate::{
     steps::{
         rebuild::{RebuildError, rebuild},
         seal::{SealError, seal},
+        standby::source_server::{QuestionError, clients::observe_clients, former::observe_former_server},
     },
     tenure::failsafe::give::give_promise,
 };
@@ -157,8 +158,12 @@ pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
         .route("/v1/restore-check", post(post_restore_check))
         .route("/v1/upgrade-check", post(post_upgrade_check))
         .route("/v1/migration", post(post_migration))
+        .route(MIGRATION_WITH_OPTIONS_PATH, post(post_migration))
+        .route(CLIENTS_PATH, post(post_clients))
+        .route(FORMER_SERVER_PATH, post(post_former_server))
         .route("/v1/wake", post(post_wake))
         .route("/v1/warm", post(post_warm))
+        .route(FULL_POOLS_PATH, post(post_full_pools))
         .route("/v1/buffered-pages", post(post_buffered_pages))
         .route("/v1/roles", post(post_roles))
         .route(tenants::PATH, post(post_roles))
@@ -324,15 +329,33 @@ async fn post_migration(
 ) -> Result<Json<MigrationReport>, Refusal> {
     check_operator(&client)?;
     let report = migrate(&agent, request).await.map_err(|error| {
-        let code = match &error {
-            MigrationError::NotPrimary | MigrationError::Waits(_) | MigrationError::Sql(_) => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
-            _ => StatusCode::CONFLICT,
-        };
+        let code = if error.needs_user() { StatusCode::CONFLICT } else { StatusCode::SERVICE_UNAVAILABLE };
         Refusal(code, describe_chain(&error))
     })?;
     Ok(Json(report))
+}
+
+async fn post_clients(
+    State(agent): State<Arc<Agent>>,
+    Extension(client): Extension<ClientName>,
+    Json(question): Json<ClientsQuestion>,
+) -> Result<Json<ClientsReport>, Refusal> {
+    check_operator(&client)?;
+    observe_clients(&agent, question).await.map(Json).map_err(refuse_question)
+}
+
+async fn post_former_server(
+    State(agent): State<Arc<Agent>>,
+    Extension(client): Extension<ClientName>,
+    Json(question): Json<FormerServerQuestion>,
+) -> Result<Json<Vec<FormerHost>>, Refusal> {
+    check_operator(&client)?;
+    observe_former_server(&agent, question).await.map(Json).map_err(refuse_question)
+}
+
+fn refuse_question(error: QuestionError) -> Refusal {
+    let is_lasting = matches!(error, QuestionError::Source(_));
+    Refusal(if is_lasting { StatusCode::CONFLICT } else { StatusCode::SERVICE_UNAVAILABLE }, describe_chain(&error))
 }
 
 async fn post_wake(
@@ -352,6 +375,16 @@ async fn post_warm(
 ) -> Result<StatusCode, Refusal> {
     check_operator(&client)?;
     warming::begin(&agent).await;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+async fn post_full_pools(
+    State(agent): State<Arc<Agent>>,
+    Extension(client): Extension<ClientName>,
+    Json(pools): Json<BTreeSet<PoolName>>,
+) -> Result<StatusCode, Refusal> {
+    check_operator(&client)?;
+    agent.load.recorder().note_full_pools(pools, wall_time().as_millisecond());
     Ok(StatusCode::NO_CONTENT)
 }
 

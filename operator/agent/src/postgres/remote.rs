@@ -9,11 +9,18 @@ use std::{
 };
 
 use pgherd_backup::replication::tls::{PostgresTls, ServerCheck, TlsError};
-use pgherd_core::{agent_api::ServerAccess, postgres::connection::escape_pgpass};
+use pgherd_core::{
+    agent_api::ServerAccess,
+    moving::ssl_mode::SslMode,
+    postgres::{connection::escape_pgpass, quote::render_conninfo},
+};
 use pgherd_protocol::trust::trust_intermediates;
 use tokio_postgres::{Config, config::Host};
 
 use crate::network::tls::write_private;
+
+/// Without a CA, channel binding lets a client talk only to a server that knows the password's verifier.
+pub(crate) const BINDING: [(&str, &str); 2] = [("sslmode", "require"), ("channel_binding", "require")];
 
 /// Why a server can't be reached as it was said.
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +29,9 @@ pub enum AccessError {
     Uri(#[source] tokio_postgres::Error),
     #[error("uri lacks the {0}")]
     Lacks(&'static str),
-    #[error("ca.crt is missing: it has to hold the CA of the server's certificate, unless uri says sslmode=disable")]
+    #[error(
+        "ca.crt is missing: it has to hold the CA of the server's certificate, unless uri says sslmode=require or disable"
+    )]
     NoAuthority,
     #[error("ca.crt can't be used")]
     Authority(#[from] TlsError),
@@ -34,6 +43,7 @@ pub enum AccessError {
     },
 }
 
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Remote {
     /// All that the URI says, except about TLS.
     pub(crate) config: Config,
@@ -44,7 +54,13 @@ pub(crate) struct Remote {
 
 impl Remote {
     /// Keeps the secrets in `folder`.
-    pub(crate) fn new(access: &ServerAccess, folder: &Path, check: Option<ServerCheck>) -> Result<Self, AccessError> {
+    pub(crate) fn new(access: &ServerAccess, folder: &Path, mode: SslMode) -> Result<Self, AccessError> {
+        let check = match mode {
+            SslMode::Disable => None,
+            SslMode::Require => Some(ServerCheck::Binding),
+            SslMode::VerifyCa => Some(ServerCheck::Authority),
+            SslMode::VerifyFull => Some(ServerCheck::Name),
+        };
         let config: Config = split_tls(&access.uri).0.parse().map_err(AccessError::Uri)?;
         if !config.get_hosts().iter().any(|host| matches!(host, Host::Tcp(_))) {
             return Err(AccessError::Lacks("host"));
@@ -64,15 +80,40 @@ impl Remote {
         })
     }
 
+    /// A connection string for `hosts` and for programs on this machine, which read the password and the CA from files.
+    pub(crate) fn render_conninfo(&self, hosts: &[(String, u16)], more: &[(&str, &str)]) -> String {
+        let passfile = self.passfile.to_string_lossy();
+        let ca = self.tls.as_ref().map(|tls| tls.ca_file.to_string_lossy()).unwrap_or_default();
+        let tls = match self.tls.as_ref().map(|tls| tls.check) {
+            None => vec![("sslmode", "disable")],
+            Some(ServerCheck::Name) => vec![("sslmode", "verify-full"), ("sslrootcert", &ca)],
+            Some(ServerCheck::Authority) => vec![("sslmode", "verify-ca"), ("sslrootcert", &ca)],
+            Some(ServerCheck::Binding) => BINDING.to_vec(),
+        };
+        let login = [("user", self.config.get_user().unwrap_or_default()), ("passfile", &passfile)];
+        render_hosts(hosts, &[login.as_slice(), more, &tls].concat())
+    }
+
     /// Each host with its port.
     pub(crate) fn list_hosts(&self) -> Vec<(String, u16)> {
-        let ports = self.config.get_ports().iter().copied().cycle().chain(std::iter::repeat(5432));
-        let names = self.config.get_hosts().iter().map(|host| match host {
-            Host::Tcp(name) => name.clone(),
-            Host::Unix(path) => path.display().to_string(),
-        });
-        names.zip(ports).collect()
+        list_hosts(&self.config)
     }
+}
+
+/// Each host of a connection with its port.
+pub(crate) fn list_hosts(config: &Config) -> Vec<(String, u16)> {
+    let ports = config.get_ports().iter().copied().cycle().chain(std::iter::repeat(5432));
+    let names = config.get_hosts().iter().map(|host| match host {
+        Host::Tcp(name) => name.clone(),
+        Host::Unix(path) => path.display().to_string(),
+    });
+    names.zip(ports).collect()
+}
+
+/// A connection string with these hosts and `more`.
+pub(crate) fn render_hosts(hosts: &[(String, u16)], more: &[(&str, &str)]) -> String {
+    let (names, ports): (Vec<_>, Vec<_>) = hosts.iter().map(|(name, port)| (name.as_str(), port.to_string())).unzip();
+    render_conninfo(&[&[("host", names.join(",").as_str()), ("port", &ports.join(","))], more].concat())
 }
 
 /// Writes a file that only this user can read, unless it has that text already.

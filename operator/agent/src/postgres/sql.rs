@@ -100,6 +100,17 @@ impl SqlError {
         matches!(self, Self::NoSuperuser) || self.find_login_error().is_some_and(is_of_catalog)
     }
 
+    /// The role has logged in, but the database is missing or does not admit it.
+    pub(crate) fn lacks_database(&self) -> bool {
+        let codes = [SqlState::UNDEFINED_DATABASE, SqlState::INSUFFICIENT_PRIVILEGE];
+        self.find_login_error().is_some_and(|said| codes.contains(said.code()))
+    }
+
+    /// The SQLSTATE of a statement that PostgreSQL has answered with an error.
+    pub(crate) fn code(&self) -> Option<&SqlState> {
+        if let Self::Statement { source, .. } = self { source.code() } else { None }
+    }
+
     fn find_login_error(&self) -> Option<&DbError> {
         if let Self::Connect(source) = self { source.as_db_error() } else { None }
     }

@@ -22,14 +22,15 @@ use tokio::{
     sync::{Notify, watch},
     time::Instant,
 };
-use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     base::{clock::Boottime, identity::Identity, inquiry::Inquiry, layout::Layout, status_board::Board},
     lease::holding::Lease,
-    postgres::{probe::Sample, sql::SqlError},
+    postgres::probe::Sample,
     state::{
         archive::{Archive, intake::ArchiveRemainder, tails::TailStorage},
+        load::LoadState,
         script_runner::ScriptRunner,
         server::Server,
         source_link::SourceLink,
@@ -42,9 +43,6 @@ use crate::{
 
 const HURRY_MS: u64 = 15_000;
 const HURRIED_PAUSE: Duration = Duration::from_millis(100);
-
-/// What a migration does between two calls of the operator.
-pub type MigrationWork = AbortOnDropHandle<Result<(), SqlError>>;
 
 /// The WAL archive as a witness of what a member lacks. The real one is in the step `catch_up`, and the simulation has its own.
 #[async_trait]
@@ -88,7 +86,7 @@ pub struct Agent {
     /// The folders of [`crate::volume::orphans`] that have to stay. To find that out again would read their WAL at every turn.
     pub kept_orphans: tokio::sync::Mutex<BTreeSet<PathBuf>>,
     /// Held while databases move between this and another server.
-    pub migrating: tokio::sync::Mutex<Option<MigrationWork>>,
+    pub migrating: tokio::sync::Mutex<super::migration::MigrationMemory>,
     /// The fingerprint of the certificates that are in use. Empty until that is known.
     pub certificates: watch::Sender<String>,
     /// What an instance of a standby cluster knows of the source's archive.
@@ -96,6 +94,7 @@ pub struct Agent {
     /// What it knows of a source that is a running server.
     pub source_link: SourceLink,
     pub warming: WarmingState,
+    pub load: LoadState,
     /// Wakes the control loop.
     pub wake: Notify,
     /// An election asks for this member: ends what was waited for without need.
@@ -141,11 +140,12 @@ impl Agent {
             scripts: ScriptRunner::default(),
             upgrade_failure: tokio::sync::Mutex::default(),
             kept_orphans: tokio::sync::Mutex::default(),
-            migrating: tokio::sync::Mutex::new(None),
+            migrating: tokio::sync::Mutex::default(),
             certificates: watch::Sender::default(),
             source_link: SourceLink::default(),
             source_watch: tokio::sync::Mutex::default(),
             warming: WarmingState::default(),
+            load: LoadState::default(),
             wake: Notify::new(),
             needed: Notify::new(),
             stop_notice: watch::Sender::new(false),

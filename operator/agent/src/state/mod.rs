@@ -5,6 +5,8 @@ pub mod agent;
 pub mod archive;
 pub mod error;
 pub(crate) mod housekeeping;
+pub mod load;
+pub mod migration;
 pub mod script_runner;
 pub mod server;
 pub mod settings;

@@ -2,11 +2,14 @@
 
 mod carried;
 mod comparison;
+mod hosted;
+mod live;
 mod login;
 mod obstacles;
 mod refusals;
 mod restored;
 mod schemas;
+mod writers;
 
 use std::{fs, process::Command, time::Duration};
 
@@ -16,7 +19,7 @@ use pgherd_agent::{
     postgres::{binaries::Binaries, sql::Session},
 };
 use pgherd_core::{
-    agent_api::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess},
+    agent_api::{MigrationGoal, MigrationOptions, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess},
     cluster::register::{Register, VoterSet},
 };
 use pgherd_test_kit::wait_while;
@@ -81,6 +84,13 @@ impl Server {
         self.try_as_client("CREATE TABLE more (id int)")
     }
 
+    /// A session in the database `app` that is not pgherd's.
+    async fn log_in(&self, role: &str) -> Session {
+        let (layout, mut config) = (&self.instance.agent.layout, tokio_postgres::Config::new());
+        config.host_path(&layout.socket_dir).port(layout.postgres_port).user(role).dbname("app");
+        Session::open(&config, tokio_postgres::NoTls, TIMEOUT).await.unwrap()
+    }
+
     /// The errors of statements that are not pgherd's.
     fn try_as_client(&self, statements: &str) -> String {
         let layout = &self.instance.agent.layout;
@@ -107,6 +117,10 @@ fn request(own: &Server, source: &Server, goal: MigrationGoal) -> MigrationReque
         goal,
         declared: Vec::new(),
         keeps_locale: false,
+        options: MigrationOptions::default(),
+        generated_passwords: Vec::new(),
+        was_refused: false,
+        allows_verify_ca: true,
     }
 }
 
@@ -116,10 +130,31 @@ async fn reach(own: &Server, source: &Server, goal: MigrationGoal, phase: Migrat
 
 /// Asks until both servers are where they should be. Returns their differences.
 async fn repeat(own: &Server, request: &MigrationRequest, is_done: impl Fn(&MigrationReport) -> bool) -> Vec<String> {
+    await_report(own, request, is_done).await.differences.unwrap_or_default()
+}
+
+/// Asks until the differences have all of these parts, and returns them as one text.
+async fn await_differences(own: &Server, request: &MigrationRequest, parts: &[&str]) -> String {
+    let has_all = |report: &MigrationReport| {
+        parts.iter().all(|part| report.differences.iter().flatten().any(|sentence| sentence.contains(part)))
+    };
+    repeat(own, request, has_all).await.join("\n")
+}
+
+/// Asks until the report says that the user has to act, with `words` in its message.
+async fn await_failure(own: &Server, request: &MigrationRequest, words: &str) -> MigrationReport {
+    await_report(own, request, |report| report.is_failing && report.message.iter().any(|it| it.contains(words))).await
+}
+
+async fn await_report(
+    own: &Server,
+    request: &MigrationRequest,
+    is_done: impl Fn(&MigrationReport) -> bool,
+) -> MigrationReport {
     let end = Instant::now() + TIMEOUT;
     loop {
         let said = match migrate(&own.instance.agent, request.clone()).await {
-            Ok(report) if is_done(&report) => return report.differences.unwrap_or_default(),
+            Ok(report) if is_done(&report) => return report,
             Ok(report) => format!("{report:?}"),
             Err(error @ (MigrationError::Waits(_) | MigrationError::Sql(_))) => error.to_string(),
             Err(error) => panic!("{error}"),

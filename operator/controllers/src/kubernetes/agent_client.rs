@@ -17,10 +17,13 @@ use futures::future::BoxFuture;
 use http::{Method, StatusCode};
 use pgherd_core::{
     agent_api::{
-        AGENT_PORT, ArchiveBarrier, BackupCheck, HEARTBEAT, InstanceStatus, MigrationReport, MigrationRequest,
-        POOLER_STATUS_PATH, PoolerStatus, REACH_PATH, Reach, RestoreAnswer, RestoreQuestion, ScriptRecord,
-        ScriptsReport, ScriptsRequest, SealReport, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
+        AGENT_PORT, ArchiveBarrier, BackupCheck, CLIENTS_PATH, ClientsQuestion, ClientsReport, FORMER_SERVER_PATH,
+        FormerHost, FormerServerQuestion, HEARTBEAT, InstanceStatus, MIGRATION_WITH_OPTIONS_PATH, MigrationOptions,
+        MigrationReport, MigrationRequest, POOLER_STATUS_PATH, PoolName, PoolerStatus, REACH_PATH, Reach,
+        RestoreAnswer, RestoreQuestion, SOURCE_QUESTION_TIMEOUT, ScriptRecord, ScriptsReport, ScriptsRequest,
+        SealReport, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
     },
+    load::FULL_POOLS_PATH,
     postgres::roles::{RolesReport, RolesRequest},
 };
 use pgherd_protocol::{
@@ -293,6 +296,15 @@ impl AgentClient {
         self.request(agent, Method::POST, "/v1/wake", Bytes::new(), STATUS_TIMEOUT).await.map(|_| ())
     }
 
+    /// The agent adds these pools to its history of the load.
+    pub async fn note_full_pools(
+        &self,
+        agent: &AgentAddress,
+        pools: &BTreeSet<PoolName>,
+    ) -> Result<(), AgentCallError> {
+        self.request(agent, Method::POST, FULL_POOLS_PATH, render_body(agent, pools)?, STATUS_TIMEOUT).await.map(drop)
+    }
+
     /// `POST /v1/warm`: the agent begins to warm its cache. It answers when it is done, or else after a moment.
     pub async fn warm(&self, agent: &AgentAddress) -> Result<(), AgentCallError> {
         self.request(agent, Method::POST, "/v1/warm", Bytes::new(), STATUS_TIMEOUT).await.map(drop)
@@ -354,7 +366,27 @@ impl AgentClient {
         agent: &AgentAddress,
         request: &MigrationRequest,
     ) -> Result<MigrationReport, AgentCallError> {
-        self.call(agent, Method::POST, "/v1/migration", render_body(agent, request)?, MIGRATION_TIMEOUT).await
+        let has_options = request.options != MigrationOptions::default();
+        let path = if has_options { MIGRATION_WITH_OPTIONS_PATH } else { "/v1/migration" };
+        self.call(agent, Method::POST, path, render_body(agent, request)?, MIGRATION_TIMEOUT).await
+    }
+
+    /// Asks a follower which of its source's clients the promotion would lock out.
+    pub async fn ask_clients(
+        &self,
+        agent: &AgentAddress,
+        question: &ClientsQuestion,
+    ) -> Result<ClientsReport, AgentCallError> {
+        self.call(agent, Method::POST, CLIENTS_PATH, render_body(agent, question)?, SOURCE_QUESTION_TIMEOUT).await
+    }
+
+    /// Has the primary ask the hosts of the server from which it has taken over. It answers 409 if the Secret can't be used.
+    pub async fn ask_former_server(
+        &self,
+        agent: &AgentAddress,
+        question: &FormerServerQuestion,
+    ) -> Result<Vec<FormerHost>, AgentCallError> {
+        self.call(agent, Method::POST, FORMER_SERVER_PATH, render_body(agent, question)?, SOURCE_QUESTION_TIMEOUT).await
     }
 
     /// `POST /v1/rebuild`, within 15 s: the data directory was moved aside, and a new one follows.

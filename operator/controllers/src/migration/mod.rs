@@ -5,12 +5,13 @@
 mod access;
 mod clients;
 mod login;
+mod request;
 
 use std::{sync::Arc, time::Duration};
 
 use kube::{Resource, ResourceExt, runtime::controller::Action};
 use pgherd_core::{
-    agent_api::{self, MigrationGoal, MigrationRequest},
+    agent_api::{self, MigrationGoal},
     cluster::changes::Change,
 };
 use pgherd_crds::{
@@ -22,10 +23,7 @@ use pgherd_crds::{
 };
 
 pub use self::login::takes_part_in_migration;
-use self::{
-    access::{Accesses, find_access},
-    login::take_back,
-};
+use self::{access::find_access, login::take_back, request::build_request};
 use super::{
     control_loop::{ControlLoop, RoundError},
     lifecycle::{ControllerTask, permit},
@@ -34,7 +32,6 @@ use super::{
 };
 use crate::{
     context::Context,
-    declared_roles::{declare_cluster_role, declare_role},
     kubernetes::{agent_client::AgentCallError, events::EventType, primary::find_primary, watched::Watched},
     telemetry::error_chain,
 };
@@ -43,6 +40,8 @@ use crate::{
 const SOON: Duration = Duration::from_secs(1);
 /// Where both servers are as they should be.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const OLD_AGENT: &str = "the primary runs a pgherd before 0.11.0, which knows only from, databases and writes in spec.migration: \
+    restart the instances, or remove the other fields";
 const LOOP: ControlLoop =
     ControlLoop { name: "migration", object: "cluster", concurrency: 4, retry_after: Duration::from_secs(3) };
 
@@ -162,6 +161,7 @@ async fn advance(
         cluster: from.map_or_else(|| known.cluster.clone(), |from| name(from.cluster_ref.as_ref())),
         connection_secret: from
             .map_or_else(|| known.connection_secret.clone(), |from| name(from.connection_secret_ref.as_ref())),
+        allows_verify_ca: known.allows_verify_ca || !known.phase.is_begun(),
         ..known.clone()
     };
     let trouble = |phase: MigrationPhase, message: String| {
@@ -179,7 +179,7 @@ async fn advance(
     else {
         return trouble(MigrationPhase::Pending, "the cluster has no primary yet".to_owned());
     };
-    let request = build_request(context, cluster, access, goal);
+    let request = build_request(cluster, &find_roles(context, cluster), access, goal, &named);
     match client.migrate(&primary, &request).await {
         Ok(report) => {
             let phase = match report.phase {
@@ -194,31 +194,26 @@ async fn advance(
             let pooled = clients::name_pooled_roles(context, cluster, named.cluster.as_deref());
             let found = report.differences.map(|found| found.into_iter().chain(pooled).collect());
             let differences = found.unwrap_or_else(|| known.differences.clone());
-            Ok(MigrationStatus { phase, message: report.message, failing: report.is_failing, differences, ..named })
+            let (former_server_writes, source_wal_bytes) = match report.watch {
+                Some(watch) => (watch.follower_writes, watch.source_wal_bytes),
+                None if phase.is_over() => (None, None),
+                None => (known.former_server_writes.clone(), known.source_wal_bytes),
+            };
+            let (message, failing) = (report.message, report.is_failing);
+            Ok(MigrationStatus {
+                phase,
+                message,
+                failing,
+                differences,
+                former_server_writes,
+                source_wal_bytes,
+                ..named
+            })
         }
         Err(AgentCallError::Refused { status: 409, message, .. }) => trouble(MigrationPhase::Refused, message),
+        Err(AgentCallError::Refused { status: 404, .. }) => trouble(MigrationPhase::Refused, OLD_AGENT.to_owned()),
         Err(AgentCallError::Refused { message, .. }) => trouble(MigrationPhase::Pending, message),
         Err(error) => trouble(MigrationPhase::Pending, error_chain(&error)),
-    }
-}
-
-fn build_request(
-    context: &Context,
-    cluster: &PostgresCluster,
-    access: Accesses,
-    goal: MigrationGoal,
-) -> MigrationRequest {
-    let spec = &cluster.spec;
-    let of_spec = spec.roles.iter().flatten().map(|role| declare_cluster_role(&cluster.name_any(), role));
-    let others = find_roles(context, cluster).into_iter().map(|role| declare_role(&role.name_any(), &role.spec));
-    let initdb = spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.initdb.as_ref());
-    MigrationRequest {
-        source: access.source,
-        own: access.own,
-        databases: spec.migration.as_ref().and_then(|migration| migration.databases.clone()).unwrap_or_default(),
-        goal,
-        declared: of_spec.chain(others).map(|declared| declared.wanted).collect(),
-        keeps_locale: initdb.is_some_and(|initdb| initdb.encoding.is_some() || initdb.locale.is_some()),
     }
 }
 

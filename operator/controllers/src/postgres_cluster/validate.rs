@@ -141,6 +141,7 @@ pub fn validate_cluster(
         plain_clients: spec.tls.as_ref().is_some_and(|tls| tls.mode == Some(TlsMode::Optional)),
         memory_guard: spec.postgresql.as_ref().and_then(|postgresql| postgresql.memory_guard).unwrap_or_default(),
         log_format: spec.postgresql.as_ref().and_then(|postgresql| postgresql.log_format).unwrap_or_default(),
+        activity_history: spec.postgresql.as_ref().and_then(|it| it.activity_history).unwrap_or_default(),
         cache_warming: spec.postgresql.as_ref().and_then(|postgresql| postgresql.cache_warming).unwrap_or_default(),
         services: pods::validate_services(spec, &mut problems),
         network_policy: network_policy::validate_network_policy(spec, &mut problems),
@@ -214,6 +215,13 @@ fn find_migration_source(cluster: &PostgresCluster, problems: &mut Problems) -> 
         return cluster.status.as_ref()?.migration.as_ref()?.cluster.clone();
     };
     let source = migration.from.cluster_ref.as_ref()?.name.clone();
+    if migration.rename.is_some() {
+        // The source's poolers and replicas log in to its database `postgres`, so a move must not close that.
+        problems.add(
+            "spec.migration.rename",
+            "can't be used with from.clusterRef: remove it, and copy the tables of the database postgres with pg_dump",
+        );
+    }
     if source == cluster.name_any() {
         problems
             .add("spec.migration.from.clusterRef", "names this cluster itself: name the one that databases come from");

@@ -26,6 +26,8 @@ pub struct ClusterSample {
     pub standby_following: Option<bool>,
     /// For a standby: the time that it has reached, in seconds since the Unix epoch.
     pub standby_reached_at: Option<i64>,
+    /// The WAL that the hosted source of a migration keeps for it.
+    pub migration_source_wal_bytes: Option<i64>,
     /// The condition FailoverBlocked is True.
     pub failover_blocked: bool,
     /// How many replicas an acknowledged commit is on, at least.
@@ -38,6 +40,8 @@ pub struct ClusterSample {
     pub without_backup_since: Option<i64>,
     /// The words of `status.attention`.
     pub attention: Vec<String>,
+    /// The words that say why clients are slow or stuck.
+    pub waits: Vec<String>,
     /// When the store was last seen to lack backups or WAL, in seconds since the Unix epoch. It stays: a new backup can end that between two scrapes.
     pub loss_seen_at: Option<i64>,
     /// WAL that the archive has yet to get, in bytes.
@@ -100,7 +104,7 @@ impl ClusterMetrics {
 /// Name, help and value of a gauge; no value, no line.
 type Figure = (&'static str, &'static str, fn(&ClusterSample) -> Option<i64>);
 
-const FIGURES: [Figure; 12] = [
+const FIGURES: [Figure; 13] = [
     ("pgherd_cluster_ready", "1 when the cluster is Ready", |sample| Some(i64::from(sample.ready))),
     ("pgherd_cluster_primary_available", "1 when the primary takes writes", |sample| {
         sample.primary_available.map(i64::from)
@@ -113,6 +117,9 @@ const FIGURES: [Figure; 12] = [
         "The time of the last commit that a standby has replayed",
         |sample| sample.standby_reached_at,
     ),
+    ("pgherd_cluster_migration_source_wal_bytes", "The WAL that a hosted source keeps for a migration", |sample| {
+        sample.migration_source_wal_bytes
+    }),
     ("pgherd_failover_blocked", "1 when a failover can't be decided", |sample| {
         Some(i64::from(sample.failover_blocked))
     }),
@@ -199,6 +206,8 @@ impl Collector for ClusterMetrics {
         }
         let about = ("pgherd_cluster_attention", "1 for each word in the cluster's column ATTENTION");
         encode_words(&mut encoder, about, samples.values().map(|it| (&it.namespace, &it.cluster, &it.attention)))?;
+        let about = ("pgherd_cluster_clients_wait", "1 for each status word that says why clients are slow or stuck");
+        encode_words(&mut encoder, about, samples.values().map(|it| (&it.namespace, &it.cluster, &it.waits)))?;
         let needs = self.needs.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let about = ("pgherd_cluster_needs_user", "1 for each status word for which you have to act");
         encode_words(&mut encoder, about, needs.values().map(|it| (&it.namespace, &it.cluster, &it.words)))

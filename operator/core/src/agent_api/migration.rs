@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::postgres::roles::WantedRole;
 
+/// The same request goes here if the user has set one of its options, because an agent before 0.11.0 would ignore them.
+pub const MIGRATION_WITH_OPTIONS_PATH: &str = "/v2/migration";
+
 /// `POST /v1/migration`: what the primary is to bring about. Asked again and again. No `Debug`: it holds passwords.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -23,9 +26,41 @@ pub struct MigrationRequest {
     /// The spec chooses an encoding or a locale, so databases that exist here keep theirs.
     #[serde(default)]
     pub keeps_locale: bool,
+    /// The further fields of `spec.migration`.
+    #[serde(default)]
+    pub options: MigrationOptions,
+    /// The declared roles whose passwords pgherd has generated. No application of the source knows these passwords.
+    #[serde(default)]
+    pub generated_passwords: Vec<String>,
+    /// The status shows a refusal. If its cause is gone, the agent says so before it begins long work.
+    #[serde(default)]
+    pub was_refused: bool,
+    /// `sslmode=verify-ca` may skip the check of the source's name.
+    #[serde(default)]
+    pub allows_verify_ca: bool,
 }
 
-/// How a server is reached, as a superuser.
+/// What the user has chosen in `spec.migration`, which describes each field.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MigrationOptions {
+    /// `rename.postgresDatabase`.
+    pub postgres_database: Option<String>,
+    /// `rename.postgresRole`.
+    pub postgres_role: Option<String>,
+    /// `leaveOut.schemas`.
+    pub left_out_schemas: Vec<String>,
+    /// `leaveOut.extensions`.
+    pub left_out_extensions: Vec<String>,
+    /// `leaveOut.logins`.
+    pub left_out_logins: Vec<String>,
+    /// `acceptedSuperusers`.
+    pub accepted_superusers: Vec<String>,
+    /// The host and the port of `wayBack`.
+    pub way_back: Option<(String, u16)>,
+}
+
+/// How a server is reached.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServerAccess {
@@ -62,6 +97,27 @@ pub struct MigrationReport {
     /// What did not come along, for people; none where this call did not compare the servers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub differences: Option<Vec<String>>,
+    /// None if this call did not look, so that what is known stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watch: Option<MigrationWatch>,
+}
+
+impl MigrationReport {
+    /// A report of a call that has not examined the servers.
+    #[must_use]
+    pub fn brief(phase: MigrationPhase, message: Option<String>) -> Self {
+        Self { phase, message, is_failing: false, differences: None, watch: None }
+    }
+}
+
+/// What pgherd watches while a migration runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MigrationWatch {
+    /// What clients have written on the server that should only follow, for people.
+    pub follower_writes: Option<String>,
+    /// The WAL that a hosted source keeps for this cluster.
+    pub source_wal_bytes: Option<i64>,
 }
 
 /// Where two servers are.

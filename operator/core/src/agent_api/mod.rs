@@ -43,7 +43,10 @@ pub use health::{
     Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayObstacle, Replayed, ReplicaLag, VolumeFault, Wraparound,
 };
 pub use initdb::InitdbOptions;
-pub use migration::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess};
+pub use migration::{
+    MIGRATION_WITH_OPTIONS_PATH, MigrationGoal, MigrationOptions, MigrationPhase, MigrationReport, MigrationRequest,
+    MigrationWatch, ServerAccess,
+};
 pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
 pub use moving_in::{
     CLIENTS_PATH, ClientsQuestion, ClientsReport, FORMER_SERVER_PATH, FormerHost, FormerServerQuestion, HostAnswer,

@@ -9,6 +9,10 @@ use std::ops::RangeInclusive;
 const VERSIONS: RangeInclusive<u8> = 14..=16;
 /// `SECTION_POST_DATA`.
 const AFTER_ROWS: i64 = 4;
+/// `SECTION_PRE_DATA`.
+const BEFORE_ROWS: i64 = 2;
+/// `K_OFFSET_NO_DATA`.
+const NO_ROWS: u8 = 3;
 
 /// Why a dump can't be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,14 +54,7 @@ pub struct DumpEntry<'a> {
 /// # Errors
 /// [`DumpError`].
 pub fn parse_contents(dump: &[u8]) -> Result<Vec<DumpEntry<'_>>, DumpError> {
-    // The header has the version in three parts, the sizes of a number and of an offset, and the kind of the format.
-    let Some(&[major, minor, _, 4, offset_bytes, 1, ref rest @ ..]) = dump.strip_prefix(b"PGDMP") else {
-        return Err(DumpError::Damaged);
-    };
-    if major != 1 || !VERSIONS.contains(&minor) {
-        return Err(DumpError::Format(major, minor));
-    }
-    Reader { rest, minor, offset_bytes }.read_contents().ok_or(DumpError::Damaged)
+    Reader::new(dump)?.read_contents().ok_or(DumpError::Damaged)
 }
 
 /// The same dump with other definitions for some of its entries, which are given in their order. The dump must have no rows, because
@@ -79,6 +76,30 @@ pub fn replace_definitions(dump: &[u8], replacements: &[(&DumpEntry<'_>, Vec<u8>
     Ok(result)
 }
 
+/// The same dump, with statements that pg_restore runs before all others, and statements that it runs after all others. The dump must
+/// have no rows.
+///
+/// # Errors
+/// [`DumpError`].
+pub fn surround(dump: &[u8], first: &str, last: &str) -> Result<Vec<u8>, DumpError> {
+    let highest = parse_contents(dump)?.iter().map(|entry| entry.id).max().unwrap_or_default();
+    let mut reader = Reader::new(dump)?;
+    let mut build = || {
+        reader.skip_header()?;
+        let header = dump.strip_suffix(reader.rest)?;
+        let count = render_number(reader.read_number()? + 2)?;
+        // pg_restore runs the event triggers in its last pass, after the grants.
+        let first = reader.render_entry(highest + 1, "STATEMENTS", BEFORE_ROWS, first)?;
+        let last = reader.render_entry(highest + 2, "EVENT TRIGGER", AFTER_ROWS, last)?;
+        Some([header, &count, &first, reader.rest, &last].concat())
+    };
+    build().ok_or(DumpError::Damaged)
+}
+
+fn render_number(number: i64) -> Option<Vec<u8>> {
+    Some([&[u8::from(number < 0)], u32::try_from(number.unsigned_abs()).ok()?.to_le_bytes().as_slice()].concat())
+}
+
 struct Reader<'a> {
     rest: &'a [u8],
     minor: u8,
@@ -86,11 +107,40 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn read_contents(&mut self) -> Option<Vec<DumpEntry<'a>>> {
+    fn new(dump: &'a [u8]) -> Result<Self, DumpError> {
+        // The header has the version in three parts, the sizes of a number and of an offset, and the kind of the format.
+        let Some(&[major, minor, _, 4, offset_bytes, 1, ref rest @ ..]) = dump.strip_prefix(b"PGDMP") else {
+            return Err(DumpError::Damaged);
+        };
+        if major != 1 || !VERSIONS.contains(&minor) {
+            return Err(DumpError::Format(major, minor));
+        }
+        Ok(Self { rest, minor, offset_bytes })
+    }
+
+    fn skip_header(&mut self) -> Option<()> {
         let _compression = self.take(if self.minor >= 15 { 1 } else { 5 })?;
         let _time = self.take(7 * 5)?;
         let (_database, _server_version, _dump_version) = (self.read_text()?, self.read_text()?, self.read_text()?);
+        Some(())
+    }
+
+    fn read_contents(&mut self) -> Option<Vec<DumpEntry<'a>>> {
+        self.skip_header()?;
         (0..self.read_number()?).map(|_| self.read_entry()).collect()
+    }
+
+    /// An entry without an owner, in this dump's format. Its fields have the order of [`Self::read_entry`].
+    fn render_entry(&self, id: i64, kind: &str, section: i64, definition: &str) -> Option<Vec<u8>> {
+        let text =
+            |text: &str| Some([render_number(text.len().try_into().ok()?)?.as_slice(), text.as_bytes()].concat());
+        let (missing, zero) = (render_number(-1)?, render_number(0)?);
+        let relation_kind = if self.minor >= 16 { zero.clone() } else { Vec::new() };
+        let place_of_rows = [vec![NO_ROWS], vec![0; self.offset_bytes.into()]].concat();
+        let names = [text("0")?, text("0")?, text("pgherd")?, text(kind)?].concat();
+        let statements = [text(definition)?, text("")?, missing.repeat(4)].concat();
+        let end = [text("")?, text("false")?, missing, place_of_rows].concat();
+        Some([render_number(id)?, zero, names, render_number(section)?, statements, relation_kind, end].concat())
     }
 
     fn read_entry(&mut self) -> Option<DumpEntry<'a>> {

@@ -109,7 +109,7 @@ fn render_entry(entry: &HbaEntry, version: u32, admitted: Admitted<'_>) -> Strin
     if entry.method != "cert" {
         return text + &line(if admitted.plain { "host" } else { "hostssl" }, &whom, &method);
     }
-    // The user's CA must open none of pgherd's roles. Only that of a migration has a password.
+    // The user's CA must open none of pgherd's roles. Only those of a migration have passwords.
     for own in OWN_ROLES.into_iter().filter(|own| admitted.client_ca && users.contains(own)) {
         text.push_str(&line("hostssl", own, "scram-sha-256"));
     }

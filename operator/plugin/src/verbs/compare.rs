@@ -1,4 +1,6 @@
-//! `compare`: has the primary compare each table of a migration with the other server, and shows the results as they come.
+//! `compare`: has the primary compare the tables and schemas of a migration with the other server, and shows the results as they come.
+
+use std::collections::BTreeMap;
 
 use pgherd_core::postgres::comparison::{ComparedTable, ComparisonLine, Verdict};
 use serde_json::json;
@@ -16,25 +18,47 @@ use crate::{
 /// The exit code of a program that does not know the command.
 const WRONG_CALL: i32 = 2;
 
-pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
+/// What the primary has found.
+#[derive(Default)]
+struct Findings {
+    tables: Vec<ComparedTable>,
+    /// The differences of each database's schema. It is empty if the agent is too old to compare them.
+    schemas: BTreeMap<String, Vec<String>>,
+    left_behind: Vec<String>,
+}
+
+/// Only with `is_strict` do schemas and databases that stay behind change the exit code.
+pub(crate) async fn run(session: &Session, name: &str, is_strict: bool) -> Result<i32> {
     let cluster = session.api.get(CLUSTERS, name).await?;
     if !matches!(cluster.text("status.migration.phase"), "Following" | "Leading") {
         return Err(Error::Refused(format!("{name} has no migration in the phase Following or Leading.")));
     }
     let pod = cluster.given("status.primary").ok_or_else(|| Error::Refused(format!("{name} has no primary.")))?;
     session.api.require("create", EXEC, pod).await?;
-    let tables = wait::limit(session, follow(Instance { session, pod }, name)).await?;
-    let (sentence, code) = summarize(&tables);
+    let ask = async {
+        match follow(Instance { session, pod }, &[PROGRAM, "compare-migration", "--schemas"]).await? {
+            None => follow(Instance { session, pod }, &[PROGRAM, "compare-migration"]).await,
+            found => Ok(found),
+        }
+    };
+    let too_old = || Error::Refused(format!("the instances of {name} run a pgherd before 0.10.0. Restart them first."));
+    let found = wait::limit(session, ask).await?.ok_or_else(too_old)?;
+    let (sentence, code) = summarize(&found.tables);
+    let (more, strict_code) = summarize_rest(&found);
     if session.wants_json {
-        session.print_object(&json!({"cluster": name, "tables": tables}))?;
+        let Findings { tables, schemas, left_behind } = &found;
+        session
+            .print_object(&json!({"cluster": name, "tables": tables, "schemas": schemas, "leftBehind": left_behind}))?;
     }
-    session.say(&sentence).map(|()| code)
+    let counts_rest = is_strict && strict_code != DONE && code != NEEDS_YOU;
+    session.say(&format!("{sentence}\n{more}")).map(|()| if counts_rest { strict_code } else { code })
 }
 
-async fn follow(primary: Instance<'_>, cluster: &str) -> Result<Vec<ComparedTable>> {
-    let mut child = primary.start(&[PROGRAM, "compare-migration"], None)?;
+/// None if the primary's program does not know this command.
+async fn follow(primary: Instance<'_>, command: &[&str]) -> Result<Option<Findings>> {
+    let mut child = primary.start(command, None)?;
     let output = child.stdout.take().ok_or_else(|| failed_to_run(std::io::ErrorKind::BrokenPipe.into()))?;
-    let (mut lines, mut tables, mut place) = (BufReader::new(output).lines(), Vec::new(), String::new());
+    let (mut lines, mut found, mut place) = (BufReader::new(output).lines(), Findings::default(), String::new());
     loop {
         // Only a table that takes long gets a line before its result.
         let line = match tokio::time::timeout(3 * wait::PAUSE, lines.next_line()).await {
@@ -59,16 +83,16 @@ async fn follow(primary: Instance<'_>, cluster: &str) -> Result<Vec<ComparedTabl
                     describe(table.result),
                     table.message
                 ))?;
-                tables.push(table);
+                found.tables.push(table);
             }
+            ComparisonLine::Schema { database, differences } => found.schemas.extend([(database, differences)]),
+            ComparisonLine::LeftBehind { databases } => found.left_behind = databases,
         }
     }
     let output = child.wait_with_output().await.map_err(failed_to_run)?;
     match output.status.code() {
-        Some(DONE) => Ok(tables),
-        Some(WRONG_CALL) => {
-            Err(Error::Refused(format!("the instances of {cluster} run a pgherd before 0.10.0. Restart them first.")))
-        }
+        Some(DONE) => Ok(Some(found)),
+        Some(WRONG_CALL) => Ok(None),
         _ => Err(Error::Failed(format!("The comparison has failed: {}", describe_failure(&output)))),
     }
 }
@@ -94,5 +118,42 @@ fn summarize(tables: &[ComparedTable]) -> (String, i32) {
             (format!("No difference was found. These tables were not fully compared: {names}."), PARTLY_CHECKED)
         }
         (None, None) => ("All tables are equal.".to_owned(), DONE),
+    }
+}
+
+/// The lines about all except the rows, and their exit code with `--strict`.
+fn summarize_rest(found: &Findings) -> (String, i32) {
+    if found.schemas.is_empty() {
+        let why = "The schemas were not compared, because the instances run a pgherd before 0.11.0.";
+        return (why.to_owned(), PARTLY_CHECKED);
+    }
+    let list = |title: String, names: &[String]| {
+        let names: Vec<String> = names.iter().map(|name| name.replace(char::is_control, "?")).collect();
+        (!names.is_empty()).then(|| format!("{title}:\n  {}", names.join("\n  ")))
+    };
+    let of_schema =
+        |(database, names): (&String, &Vec<String>)| list(format!("The schema of {database} differs"), names);
+    let mut lines: Vec<String> = found.schemas.iter().filter_map(of_schema).collect();
+    let code = if lines.is_empty() && found.left_behind.is_empty() { DONE } else { NEEDS_YOU };
+    if lines.is_empty() {
+        lines.push("The schemas and grants are equal.".to_owned());
+    }
+    lines.extend(list("These databases stay behind".to_owned(), &found.left_behind));
+    (lines.join("\n"), code)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_schema_that_was_not_compared_never_counts_as_equal() {
+        let mut found = Findings::default();
+        assert_eq!(summarize_rest(&found).1, PARTLY_CHECKED);
+        found.schemas.insert("shop".to_owned(), Vec::new());
+        assert_eq!(summarize_rest(&found), ("The schemas and grants are equal.".to_owned(), DONE));
+        found.left_behind.push("postgres".to_owned());
+        let (text, code) = summarize_rest(&found);
+        assert_eq!((text.lines().last(), code), (Some("  postgres"), NEEDS_YOU));
     }
 }

@@ -4,20 +4,23 @@ use std::{fs, path::Path, sync::Arc, time::Duration};
 
 use pgherd_backup::replication::tls::{PostgresTls, ServerCheck};
 use pgherd_core::{
-    agent_api::ServerAccess,
-    postgres::{
-        quote::render_conninfo,
-        session_settings::{Login, NO_TRIGGERS, Setting},
-    },
+    agent_api::{MigrationOptions, MigrationRequest, ServerAccess},
+    moving::{databases::MAINTENANCE_DATABASE, ssl_mode::SslMode},
+    postgres::session_settings::{Login, NO_TRIGGERS, Setting},
 };
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio_postgres::{
     NoTls,
-    config::{SslMode, TargetSessionAttrs},
+    config::{self, ChannelBinding, TargetSessionAttrs},
 };
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::{MigrationError, side::one};
+use super::{
+    MigrationError,
+    side::one,
+    statements::{LEFT_OUT_EXTENSIONS, LEFT_OUT_SCHEMAS},
+};
 use crate::postgres::{
     remote::{AccessError, Remote, keep_secret, split_tls},
     sql::{Session, SqlError},
@@ -26,55 +29,93 @@ use crate::postgres::{
 const REMEMBERED: &str = "access.json";
 const CONNECT: Duration = Duration::from_secs(10);
 /// A policy must fail a copy, instead of hiding rows from it. The other three are those that a subscriber would choose itself.
-const FOR_COPIES: [Setting; 4] =
+pub(super) const FOR_COPIES: [Setting; 4] =
     [("row_security", "off"), ("DateStyle", "ISO"), ("IntervalStyle", "postgres"), ("extra_float_digits", "3")];
 
-/// A server, with the files that PostgreSQL's programs need to reach it.
+/// All that is needed to reach the source. No `Debug`: it holds a password.
+#[derive(Serialize, Deserialize)]
+struct Description {
+    server: ServerAccess,
+    allows_verify_ca: bool,
+    options: MigrationOptions,
+}
+
+/// The source, with the files that PostgreSQL's programs need to reach it.
 pub(super) struct Access {
     remote: Remote,
     tls: Option<MakeRustlsConnect>,
     login: Login,
+    /// The database for questions about the whole server.
+    admin_database: String,
+    pub(super) options: MigrationOptions,
 }
 
 impl Access {
     /// Reads how the server is reached, and keeps its secrets in `folder`.
-    pub(super) fn new(access: &ServerAccess, folder: &Path) -> Result<Self, AccessError> {
-        // A server that is reached by TLS is verified, whatever `sslmode` says.
-        let is_plain = split_tls(&access.uri).1.contains(&"sslmode=disable");
-        let mut remote = Remote::new(access, folder, (!is_plain).then_some(ServerCheck::Name))?;
+    fn new(description: &Description, folder: &Path) -> Result<Self, AccessError> {
+        let Description { server, allows_verify_ca, options } = description;
+        let mode = SslMode::parse_for_migration(&split_tls(&server.uri).1, server.ca.is_some(), *allows_verify_ca);
+        let mut remote = Remote::new(server, folder, mode)?;
         remote.config.application_name("pgherd").connect_timeout(CONNECT);
-        remote.config.ssl_mode(if is_plain { SslMode::Disable } else { SslMode::Require });
-        keep_secret(folder, REMEMBERED, &json!(access).to_string())?;
+        remote.config.ssl_mode(if remote.tls.is_none() { config::SslMode::Disable } else { config::SslMode::Require });
+        if remote.tls.as_ref().is_some_and(|tls| tls.check == ServerCheck::Binding) {
+            remote.config.channel_binding(ChannelBinding::Require);
+        }
+        keep_secret(folder, REMEMBERED, &json!(description).to_string())?;
         let tls = remote.tls.as_ref().map(PostgresTls::client_config).transpose()?;
         let tls = tls.map(|config| MakeRustlsConnect::new(Arc::unwrap_or_clone(config)));
-        Ok(Self { remote, tls, login: Login::Superuser { major: None } })
+        let admin_database = MAINTENANCE_DATABASE.to_owned();
+        Ok(Self { remote, tls, login: Login::Ordinary, admin_database, options: options.clone() })
     }
 
     /// The same, and asks the server which settings the login may have.
-    pub(super) async fn open(access: &ServerAccess, folder: &Path) -> Result<Self, MigrationError> {
-        let mut own = Self { login: Login::Ordinary, ..Self::new(access, folder)? };
-        let query =
-            "SELECT current_setting('is_superuser')::bool, (current_setting('server_version_num')::int4 / 10000)::oid";
-        let row = one(&own.connect("postgres", CONNECT).await?, query, &[]).await?;
-        if row.get(0) {
-            own.login = Login::Superuser { major: Some(row.get(1)) };
-        }
-        Ok(own)
+    pub(super) async fn open(request: &MigrationRequest, folder: &Path) -> Result<Self, MigrationError> {
+        let (server, options) = (request.source.clone(), request.options.clone());
+        Self::new(&Description { server, allows_verify_ca: request.allows_verify_ca, options }, folder)?.log_in().await
     }
 
     /// For another process in this container: the server that the agent has last reached with this folder.
     pub(super) async fn recall(folder: &Path) -> Result<Self, MigrationError> {
-        Self::open(&serde_json::from_slice(&fs::read(folder.join(REMEMBERED))?)?, folder).await
+        Self::new(&serde_json::from_slice(&fs::read(folder.join(REMEMBERED))?)?, folder)?.log_in().await
+    }
+
+    async fn log_in(mut self) -> Result<Self, MigrationError> {
+        let named = self.remote.config.get_dbname().filter(|name| *name != MAINTENANCE_DATABASE).map(str::to_owned);
+        let session = match (self.connect_admin(CONNECT).await, named) {
+            // A hosted service may lack the database `postgres`, or keep it to itself.
+            (Err(error), Some(name)) if error.lacks_database() => {
+                self.admin_database = name;
+                self.connect_admin(CONNECT).await?
+            }
+            (session, _) => session?,
+        };
+        let query =
+            "SELECT current_setting('is_superuser')::bool, (current_setting('server_version_num')::int4 / 10000)::oid";
+        let row = one(&session, query, &[]).await?;
+        if row.get(0) {
+            self.login = Login::Superuser { major: Some(row.get(1)) };
+        }
+        Ok(self)
+    }
+
+    /// The login is no superuser, as on a hosted service.
+    pub(super) fn is_hosted(&self) -> bool {
+        self.login == Login::Ordinary
+    }
+
+    /// A session for questions about the whole server.
+    pub(super) async fn connect_admin(&self, time_limit: Duration) -> Result<Session, SqlError> {
+        self.connect(&self.admin_database, time_limit).await
     }
 
     /// A session in a database, of which every statement may take so long.
     pub(super) async fn connect(&self, database: &str, time_limit: Duration) -> Result<Session, SqlError> {
+        let (schemas, extensions) =
+            (json!(self.options.left_out_schemas).to_string(), json!(self.options.left_out_extensions).to_string());
+        let mut settings = vec![(LEFT_OUT_SCHEMAS, schemas.as_str()), (LEFT_OUT_EXTENSIONS, &extensions)];
+        settings.extend((!self.is_hosted()).then_some(NO_TRIGGERS));
         let mut config = self.remote.config.clone();
-        config.dbname(database).options(self.login.render_options(if self.login == Login::Ordinary {
-            &[]
-        } else {
-            &[NO_TRIGGERS]
-        }));
+        config.dbname(database).options(self.login.render_options(&settings));
         match &self.tls {
             Some(tls) => Session::open(&config, tls.clone(), time_limit).await,
             None => Session::open(&config, NoTls, time_limit).await,
@@ -83,41 +124,12 @@ impl Access {
 
     /// For programs and servers on this machine, which read the password and the CA from files.
     pub(super) fn conninfo_here(&self, database: &str) -> String {
-        let (passwords, ca) =
-            (self.remote.passfile.to_string_lossy(), self.remote.tls.as_ref().map(|tls| tls.ca_file.to_string_lossy()));
-        let mut pairs = vec![("passfile", &*passwords)];
-        pairs.extend(ca.iter().flat_map(|ca| [("sslmode", "verify-full"), ("sslrootcert", &**ca)]));
-        self.conninfo(database, &pairs)
-    }
-
-    /// For a server elsewhere, which has none of these files. Its superusers can read the password.
-    pub(super) fn conninfo_there(&self, database: &str) -> String {
-        let password = String::from_utf8_lossy(self.remote.config.get_password().unwrap_or_default());
-        if self.tls.is_none() {
-            return self.conninfo(database, &[("password", &password), ("sslmode", "disable")]);
-        }
-        // It has no CA to verify by. With channel binding it talks only to a server that knows the password's verifier.
-        self.conninfo(database, &[("password", &password), ("sslmode", "require"), ("channel_binding", "require")])
-    }
-
-    fn conninfo(&self, database: &str, more: &[(&str, &str)]) -> String {
-        let (hosts, ports): (Vec<_>, Vec<_>) =
-            self.remote.list_hosts().into_iter().map(|(host, port)| (host, port.to_string())).unzip();
-        let (hosts, ports) = (hosts.join(","), ports.join(","));
         let options = self.login.render_options(&FOR_COPIES);
-        let mut pairs = vec![
-            ("host", hosts.as_str()),
-            ("port", &ports),
-            ("user", self.remote.config.get_user().unwrap_or_default()),
-            ("dbname", database),
-            ("connect_timeout", "10"),
-            ("options", &options),
-        ];
+        let mut pairs = vec![("dbname", database), ("connect_timeout", "10"), ("options", &options)];
         if self.remote.config.get_target_session_attrs() == TargetSessionAttrs::ReadWrite {
             pairs.push(("target_session_attrs", "read-write"));
         }
-        pairs.extend(more);
-        render_conninfo(&pairs)
+        self.remote.render_conninfo(&self.remote.list_hosts(), &pairs)
     }
 }
 
@@ -127,8 +139,9 @@ mod tests {
 
     fn access(uri: &str, ca: Option<&str>) -> Result<(Access, tempfile::TempDir), AccessError> {
         let folder = tempfile::tempdir().unwrap();
-        let access = ServerAccess { uri: uri.to_owned(), ca: ca.map(str::to_owned) };
-        Access::new(&access, &folder.path().join("x")).map(|access| (access, folder))
+        let server = ServerAccess { uri: uri.to_owned(), ca: ca.map(str::to_owned) };
+        let description = Description { server, allows_verify_ca: true, options: MigrationOptions::default() };
+        Access::new(&description, &folder.path().join("x")).map(|access| (access, folder))
     }
 
     #[test]
@@ -136,10 +149,10 @@ mod tests {
         let uri = "postgresql://dba:p%3A%5C%27s@a:5433,b:5434/x?sslmode=disable&target_session_attrs=read-write";
         let (server, _folder) = access(uri, None).unwrap();
         let here = server.conninfo_here("it's");
-        assert!(here.starts_with("host='a,b' port='5433,5434' user='dba' dbname='it\\'s'"), "{here}");
-        assert!(here.contains("target_session_attrs='read-write' passfile=") && !here.contains("sslmode"), "{here}");
+        assert!(here.starts_with("host='a,b' port='5433,5434' user='dba' passfile="), "{here}");
+        assert!(here.contains(" dbname='it\\'s' ") && !here.contains("password"), "{here}");
+        assert!(here.ends_with("target_session_attrs='read-write' sslmode='disable'"), "{here}");
         assert_eq!(fs::read_to_string(&server.remote.passfile).unwrap(), "*:*:*:*:p\\:\\\\'s\n");
-        assert!(server.conninfo_there("x").ends_with("password='p:\\\\\\'s' sslmode='disable'"));
     }
 
     #[test]

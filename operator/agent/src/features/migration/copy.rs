@@ -1,87 +1,150 @@
 //! How a database comes over first: its schema by pg_dump, of this version, and rows by PostgreSQL's own logical replication, which goes on where it was
 //! cut off.
 
-use pgherd_core::postgres::quote::quote_identifier;
+use std::time::Duration;
+
+use pgherd_core::{moving::databases::Moving, postgres::quote::quote_identifier};
+use tokio::time::Instant;
 
 use super::{
-    COPY_TIMEOUT, MigrationError,
-    access::Access,
-    connect_here,
+    COPY_TIMEOUT, MigrationError, connect_here,
     database::{create, drop_next, exists, replace_empty},
+    definitions::Depth,
+    guard::is_guarded,
+    hosted::drift,
     objects::{self, Stage, observe_stage},
     obstacles::refuse_obstacles,
-    properties::{Declared, Properties},
-    schema::copy_schema,
+    plan::Plan,
+    properties::Properties,
+    schema::{Ending, copy_schema},
     side::{has_subscription, one, subscribe},
     suspension::{Incoming, suspend},
 };
 use crate::{
-    base::layout::Layout,
+    base::causes::describe_chain,
     postgres::sql::{Session, SqlError},
+    state::migration::{Remembered, Verdict},
 };
 
-/// Brings over the databases that don't follow yet. It changes neither server unless all of them can move.
-pub(super) async fn copy_all(
-    layout: &Layout,
-    source: &Access,
-    names: &[String],
-    declared: &Declared,
-) -> Result<(), MigrationError> {
-    let (admin, mut waiting) = (connect_here(layout, "postgres", COPY_TIMEOUT).await?, Vec::new());
-    for name in names {
-        if !exists(&admin, name).await? || !has_come_over(&connect_here(layout, name, COPY_TIMEOUT).await?).await? {
-            waiting.push(name.as_str());
+/// After a failed load, the migration rests for this many times as long as the attempt took, within these limits.
+const REST_FACTOR: u32 = 20;
+const SHORTEST_REST: Duration = Duration::from_secs(30);
+const LONGEST_REST: Duration = Duration::from_secs(600);
+
+/// Brings over the databases that don't follow yet. It changes nothing on the source unless all of their schemas can be loaded.
+/// `trial` remembers the last attempt at that.
+pub(super) async fn copy_all(plan: &Plan<'_>, trial: &mut Option<Remembered<Verdict>>) -> Result<(), MigrationError> {
+    let (admin, mut waiting) = (connect_here(plan.layout, "postgres", COPY_TIMEOUT).await?, Vec::new());
+    for database in &plan.databases {
+        let here = &database.here;
+        if !exists(&admin, here).await? || !has_come_over(&connect_here(plan.layout, here, COPY_TIMEOUT).await?).await?
+        {
+            waiting.push(database);
         }
     }
     if waiting.is_empty() {
         return Ok(());
     }
-    refuse_obstacles(layout, source, &waiting, names.len()).await?;
-    let theirs = source.connect("postgres", COPY_TIMEOUT).await?;
-    for database in &waiting {
-        make_database(layout, &theirs, &admin, database, declared).await?;
-        objects::begin(&connect_here(layout, database, COPY_TIMEOUT).await?).await?;
+    let question = plan.name_question();
+    let known = trial.as_ref().and_then(|known| known.recall(&question)).cloned();
+    if let Some(Verdict::Fails(why)) = known {
+        return Err(MigrationError::Refused(why));
+    }
+    let has_failed = trial.take().is_some_and(|known| known.answer != Verdict::Works);
+    refuse_obstacles(plan, &waiting).await?;
+    // The next steps can take minutes, and the status must not show a corrected obstacle meanwhile.
+    if plan.request.was_refused && !has_failed && known.is_none() {
+        return Err(MigrationError::Waits("the obstacles are gone, and the schemas are loaded on trial".to_owned()));
+    }
+    let began = Instant::now();
+    let attempt = async {
+        if known.is_none() {
+            try_all(plan, &admin, &waiting).await?;
+            if plan.request.was_refused {
+                *trial = Some(Remembered::new(question.clone(), Verdict::Works, SHORTEST_REST));
+                return Err(MigrationError::Waits("the schemas can be loaded now, and are copied".to_owned()));
+            }
+        }
+        for database in &waiting {
+            copy(plan, &admin, database).await?;
+        }
+        Ok(())
+    };
+    let Err(error) = attempt.await else { return Ok(()) };
+    if !error.needs_user() {
+        return Err(error);
+    }
+    let why = format!("{}. pgherd tries again after a rest of up to ten minutes", describe_chain(&error));
+    let rest = (began.elapsed() * REST_FACTOR).clamp(SHORTEST_REST, LONGEST_REST);
+    *trial = Some(Remembered::new(question, Verdict::Fails(why.clone()), rest));
+    Err(MigrationError::Refused(why))
+}
+
+/// Makes the databases and the roles here, and loads each schema in a transaction that is rolled back.
+async fn try_all(plan: &Plan<'_>, admin: &Session, waiting: &[&Moving]) -> Result<(), MigrationError> {
+    let their_admin = plan.source.connect_admin(COPY_TIMEOUT).await?;
+    for database in waiting {
+        make_database(plan, &their_admin, admin, database).await?;
+        objects::begin(&connect_here(plan.layout, &database.here, COPY_TIMEOUT).await?, &database.there).await?;
     }
     for database in waiting {
-        copy(layout, source, &admin, database, declared).await?;
+        if observe_stage(&connect_here(plan.layout, &database.here, COPY_TIMEOUT).await?).await? != Stage::Published {
+            let theirs = plan.source.connect(&database.there, COPY_TIMEOUT).await?;
+            copy_properties(plan, &theirs, admin, database).await?;
+            copy_schema(plan, &theirs, database, Ending::Rollback).await?;
+        }
     }
     Ok(())
 }
 
-async fn copy(
-    layout: &Layout,
-    source: &Access,
+async fn copy_properties(
+    plan: &Plan<'_>,
+    theirs: &Session,
     admin: &Session,
-    database: &str,
-    declared: &Declared,
-) -> Result<(), MigrationError> {
+    database: &Moving,
+) -> Result<(), SqlError> {
+    Properties::observe([theirs, admin], &[&database.here], plan.translation()).await?.copy(admin, &plan.declared).await
+}
+
+async fn copy(plan: &Plan<'_>, admin: &Session, database: &Moving) -> Result<(), MigrationError> {
+    let Moving { there, here } = database;
     let (theirs, ours) =
-        (source.connect(database, COPY_TIMEOUT).await?, connect_here(layout, database, COPY_TIMEOUT).await?);
+        (plan.source.connect(there, COPY_TIMEOUT).await?, connect_here(plan.layout, here, COPY_TIMEOUT).await?);
     if observe_stage(&ours).await? != Stage::Published {
-        Properties::observe(&theirs, admin, &[database]).await?.copy(admin, declared).await?;
-        objects::publish(&theirs).await?;
-        if let Err(error) = copy_schema(layout, source, &theirs, database).await {
+        copy_properties(plan, &theirs, admin, database).await?;
+        objects::publish(&theirs, there).await?;
+        let load = async {
+            let reader = plan.reader([&theirs, &ours]).await?;
+            let copied =
+                if is_guarded(&theirs).await? { None } else { Some(reader.read_source(&theirs, Depth::Full).await?) };
+            copy_schema(plan, &theirs, database, Ending::Commit).await.map(|()| copied)
+        };
+        let copied = match load.await {
+            Ok(copied) => copied,
             // The guard would refuse the correction.
-            return objects::clear(&theirs, "").await.map_err(MigrationError::from).and(Err(error));
+            Err(error) => return objects::clear(&theirs, "").await.map_err(MigrationError::from).and(Err(error)),
+        };
+        objects::publish(&ours, there).await?;
+        if let Some(copied) = copied {
+            drift::remember(&ours, &copied).await?;
         }
-        objects::publish(&ours).await?;
     }
     // Somebody may have removed it since an attempt that failed below.
-    objects::publish(&theirs).await?;
+    objects::publish(&theirs, there).await?;
     suspend(&ours, Incoming::OldRows).await?;
-    subscribe(&ours, &theirs, &source.conninfo_here(database), true).await
+    subscribe(&ours, &theirs, &plan.source.conninfo_here(there), true).await
 }
 
 /// Afterwards the database is here, and closed to clients.
 async fn make_database(
-    layout: &Layout,
+    plan: &Plan<'_>,
     theirs: &Session,
     admin: &Session,
-    database: &str,
-    declared: &Declared,
+    moving: &Moving,
 ) -> Result<(), MigrationError> {
+    let (layout, declared, database) = (plan.layout, &plan.declared, moving.here.as_str());
     drop_next(admin).await?;
-    let properties = Properties::observe(theirs, admin, &[database]).await?;
+    let properties = Properties::observe([theirs, admin], &[database], plan.translation()).await?;
     let locale = properties.lacking_locale(database);
     if let Some(locale) = locale
         && !exists(admin, database).await?
@@ -98,7 +161,7 @@ async fn make_database(
     if observe_stage(&inside).await? == Stage::Published {
         return Ok(());
     }
-    objects::begin(&inside).await?;
+    objects::begin(&inside, &moving.there).await?;
     // Nobody may write here before the last row has come.
     admin.execute(&format!("ALTER DATABASE {} CONNECTION LIMIT 0", quote_identifier(database))).await?;
     match locale.filter(|_| !declared.has_locale(database)) {

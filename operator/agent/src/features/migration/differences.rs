@@ -2,16 +2,31 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use pgherd_core::moving::{definitions::describe_unequal, facts};
+use tokio::time::Instant;
+
 use super::{
+    MigrationError,
+    definitions::Depth,
+    hosted::logins,
+    left_behind::list_left_behind,
     maintenance::{FILLED_VIEWS, list_unfilled},
-    properties::{Declared, Properties, observe_major},
+    plan::Plan,
+    properties::{Properties, observe_major},
     side::{Side, list},
+    statements::{IS_EXTENSION_LEFT_OUT, IS_LEFT_OUT, TABLES},
+    way_back,
+    writers::name_writers,
 };
 use crate::{
     base::causes::describe_chain,
     observe::differences::tell,
     postgres::sql::{Session, SqlError},
+    state::migration::{MigrationMemory, Remembered},
 };
+
+/// Reading all schemas burdens the source, so its result is used for this many times as long as it took.
+const SURVEY_FACTOR: u32 = 100;
 
 /// The server's own settings that change what a statement does, and those of extensions and applications. Where this session, its role or its
 /// database hides the server's value, the files tell it.
@@ -22,42 +37,124 @@ const SETTINGS: &str = "WITH files AS (SELECT DISTINCT ON (1) lower(name) AS nam
     AND s.name !~ '^(vacuum_|lc_messages$|client_encoding$)' \
     UNION ALL SELECT name, setting FROM files WHERE name ~ '[.]'";
 
-/// What neither the dump nor the subscription brings.
+/// The same for a login that can't read the files. It leaves out what this session has set itself.
+const HOSTED_SETTINGS: &str = "SELECT lower(name), reset_val FROM pg_settings WHERE source <> 'client' AND context <> 'internal' \
+    AND category ~ '^(Client Connection Defaults / (Statement|Locale)|Version and Platform)' AND name !~ '^(vacuum_|lc_messages$|client_encoding$)'";
+
+/// What neither the dump nor the subscription brings. $1 says whether the source is hosted.
 const LEFT_BEHIND: &str = "SELECT 'large objects' WHERE EXISTS (SELECT FROM pg_largeobject_metadata) \
     UNION ALL SELECT format('publication %I', pubname) FROM pg_publication WHERE pubname <> 'pgherd_migration' \
-    UNION ALL SELECT format('subscription %I', subname) FROM pg_subscription JOIN pg_database d ON d.oid = subdbid \
-      WHERE subname <> 'pgherd_migration' AND datname = current_database() \
-    UNION ALL SELECT format('rows of the unlogged table %s', oid::regclass) FROM pg_class WHERE relkind = 'r' AND relpersistence = 'u' \
-    UNION ALL SELECT format('rows that were added to tables of the extension %I', extname) FROM pg_extension WHERE extconfig IS NOT NULL \
+    UNION ALL SELECT format('subscription %I', name) FROM (:subscriptions) it WHERE name <> 'pgherd_migration' AND database = current_database() \
+    UNION ALL SELECT format('rows of the unlogged table %s', name) FROM (:unlogged) it WHERE NOT is_sequence AND NOT :is_left_out schema \
+    UNION ALL SELECT format('rows that were added to tables of the extension %I', name) FROM (:extensions) it \
+      WHERE has_rows AND NOT :is_extension_left_out \
+    UNION ALL SELECT format('extension %I', name) FROM (:extensions) it WHERE :is_extension_left_out \
+    UNION ALL SELECT format('schema %I', nspname) FROM pg_namespace WHERE :is_left_out nspname::text \
+    UNION ALL SELECT format('event trigger %I', evtname) FROM pg_event_trigger WHERE $1 AND evtname !~ '^pgherd_migration_' \
+    UNION ALL SELECT format('the passwords for the foreign server %I', srvname) FROM pg_user_mappings WHERE umoptions IS NULL AND $1 GROUP BY srvname \
     UNION ALL SELECT format('the placement in the tablespace %I', spcname) FROM pg_tablespace \
       WHERE oid >= 16384 AND oid IN (SELECT reltablespace FROM pg_class) \
     ORDER BY 1";
+
+/// A subscription truncates only the published tables. PostgreSQL refuses that if any other table refers to one of them.
+const NOT_TRUNCATABLE: &str = "SELECT format('%s (foreign key %I of %s)', confrelid::regclass, conname, conrelid::regclass) \
+    FROM pg_constraint WHERE contype = 'f' AND conparentid = 0 AND conrelid NOT IN (SELECT c.oid :tables) \
+    AND EXISTS (SELECT :tables AND (c.oid = confrelid OR c.oid IN (SELECT relid FROM pg_partition_tree(confrelid)))) ORDER BY 1";
 
 const ROLE_MAKERS: &str = "SELECT quote_ident(rolname) FROM pg_roles WHERE rolcreaterole AND NOT rolsuper ORDER BY 1";
 const TABLE_OWNERS: &str = "SELECT quote_ident(rolname) FROM pg_roles WHERE NOT rolsuper \
     AND oid IN (SELECT relowner FROM pg_class WHERE relkind = 'r' AND relpersistence = 'p')";
 
 /// One sentence for each kind of difference. A failure is one of them: it must not hide which server takes the writes.
-pub(super) async fn find_differences(theirs: &Side, ours: &Side, declared: &Declared) -> Vec<String> {
-    let found = compare(theirs, ours, declared).await;
-    found.unwrap_or_else(|error| vec![format!("the servers could not be compared: {}", describe_chain(&error))])
+pub(super) async fn find_differences(
+    plan: &Plan<'_>,
+    [theirs, ours]: [&Side; 2],
+    we_lead: bool,
+    memory: &mut MigrationMemory,
+) -> Vec<String> {
+    let before_move = async {
+        let mut found = name_writers(if we_lead { ours } else { theirs }, &plan.options().accepted_superusers).await?;
+        if !we_lead {
+            if theirs.is_hosted {
+                found.extend(logins::observe(plan, theirs, ours).await?.describe());
+            }
+            found.extend(way_back::find_obstacle(plan, ours, &mut memory.way_back).await?);
+        }
+        Ok(found)
+    };
+    let parts =
+        [before_move.await, compare(plan, theirs, ours).await, survey(plan, theirs, ours, &mut memory.survey).await];
+    let describe =
+        |error: MigrationError| vec![format!("the servers could not be compared: {}", describe_chain(&error))];
+    parts.into_iter().flat_map(|part| part.unwrap_or_else(describe)).collect()
 }
 
-async fn compare(theirs: &Side, ours: &Side, declared: &Declared) -> Result<Vec<String>, SqlError> {
-    let mut found = Vec::new();
-    let settings = name_settings(&observe_settings(&theirs.admin).await?, &observe_settings(&ours.admin).await?);
+/// The differences that need a look at all tables, or into all databases.
+async fn survey(
+    plan: &Plan<'_>,
+    theirs: &Side,
+    ours: &Side,
+    memory: &mut Option<Remembered<Vec<String>>>,
+) -> Result<Vec<String>, MigrationError> {
+    let (question, began, mut found) = (plan.name_question(), Instant::now(), Vec::new());
+    if let Some(known) = memory.as_ref().and_then(|known| known.recall(&question)) {
+        return Ok(known.clone());
+    }
+    let behind = list_left_behind(&plan.source, &theirs.admin, &theirs.names()).await?;
+    tell(&mut found, "these databases stay behind (see spec.migration.databases and rename.postgresDatabase)", &behind);
+    let reader = plan.reader([&theirs.admin, &ours.admin]).await?;
+    for ((name, source), own) in theirs.databases.iter().zip(ours.sessions()) {
+        let [mut there, here] = reader.read_both([source, own], Depth::Outline).await?;
+        // Another sentence names those of a hosted source.
+        there.retain(|object, _| !(theirs.is_hosted && object.starts_with("event trigger ")));
+        tell(&mut found, &format!("the schema of the database {name} differs"), &describe_unequal(&there, &here));
+        let what = format!(
+            "a TRUNCATE of these tables in the database {name} would stop the migration, because a partitioned or unlogged table refers to \
+             them (use DELETE)"
+        );
+        tell(&mut found, &what, &list(source, &NOT_TRUNCATABLE.replace(":tables", TABLES)).await?);
+    }
+    *memory = Some(Remembered::new(question, found.clone(), began.elapsed() * SURVEY_FACTOR));
+    Ok(found)
+}
+
+async fn list_uncopied(source: &Session, is_hosted: bool) -> Result<Vec<String>, SqlError> {
+    let query = LEFT_BEHIND
+        .replace(":subscriptions", facts::SUBSCRIPTIONS)
+        .replace(":unlogged", facts::UNLOGGED)
+        .replace(":extensions", facts::EXTENSIONS)
+        .replace(":is_extension_left_out", IS_EXTENSION_LEFT_OUT)
+        .replace(":is_left_out", IS_LEFT_OUT);
+    Ok(source.query(&query, &[&is_hosted]).await?.iter().map(|row| row.get(0)).collect())
+}
+
+async fn compare(plan: &Plan<'_>, theirs: &Side, ours: &Side) -> Result<Vec<String>, MigrationError> {
+    let (mut found, declared) = (Vec::new(), &plan.declared);
+    let settings = name_settings(&observe_settings(theirs).await?, &observe_settings(ours).await?);
     tell(
         &mut found,
         "the other server has other settings (set what you need in spec.postgresql.parameters)",
         &settings,
     );
-    let properties = Properties::observe(&theirs.admin, &ours.admin, &ours.names()).await?;
+    let properties = Properties::observe([&theirs.admin, &ours.admin], &ours.names(), plan.translation()).await?;
     tell(&mut found, "missing or different here", &properties.name_lacking(declared));
     tell(&mut found, "only here", &properties.name_extra(declared));
+    tell(
+        &mut found,
+        "these special rights stay behind (declare what you need in spec.roles)",
+        properties.name_withheld(),
+    );
+    found.extend(
+        plan.former_role.iter().map(|name| format!("the source's role postgres is the ordinary role {name} here")),
+    );
     let mut owners = BTreeSet::new();
     for (name, session) in &theirs.databases {
         owners.extend(list(session, TABLE_OWNERS).await?);
-        tell(&mut found, &format!("not copied from the database {name}"), &list(session, LEFT_BEHIND).await?);
+        tell(
+            &mut found,
+            &format!("not copied from the database {name}"),
+            &list_uncopied(session, theirs.is_hosted).await?,
+        );
     }
     for (name, session) in &ours.databases {
         let what = format!(
@@ -72,11 +169,11 @@ async fn compare(theirs: &Side, ours: &Side, declared: &Declared) -> Result<Vec<
     }
     let is_before_16 = observe_major(&theirs.admin).await? < 16;
     // A single owner has all the data anyway.
-    if is_before_16 && owners.len() > 1 {
+    if is_before_16 && owners.len() > 1 && way_back::is_wanted(plan) {
         let what = "while a server before PostgreSQL 16 follows, it runs triggers and checks of these owners of tables as superuser";
         tell(&mut found, what, &Vec::from_iter(owners));
     }
-    if is_before_16 && observe_major(&ours.admin).await? >= 16 {
+    if is_before_16 && !theirs.is_hosted && observe_major(&ours.admin).await? >= 16 {
         let what =
             "from PostgreSQL 16 on, these roles with CREATEROLE can only change roles that they have WITH ADMIN OPTION";
         tell(&mut found, what, &list(&theirs.admin, ROLE_MAKERS).await?);
@@ -84,8 +181,14 @@ async fn compare(theirs: &Side, ours: &Side, declared: &Declared) -> Result<Vec<
     Ok(found)
 }
 
-async fn observe_settings(session: &Session) -> Result<BTreeMap<String, String>, SqlError> {
-    Ok(session.query(SETTINGS, &[]).await?.iter().map(|row| (row.get(0), row.get(1))).collect())
+async fn observe_settings(side: &Side) -> Result<BTreeMap<String, String>, SqlError> {
+    Ok(side
+        .admin
+        .query(if side.is_hosted { HOSTED_SETTINGS } else { SETTINGS }, &[])
+        .await?
+        .iter()
+        .map(|row| (row.get(0), row.get(1)))
+        .collect())
 }
 
 fn name_settings(theirs: &BTreeMap<String, String>, ours: &BTreeMap<String, String>) -> Vec<String> {

@@ -2,19 +2,26 @@
 
 use std::{iter::once, path::Path, time::Duration};
 
-use pgherd_core::agent_api::{MigrationPhase, MigrationReport, ServerAccess};
+use pgherd_core::{
+    agent_api::{MigrationPhase, MigrationReport, MigrationRequest},
+    moving::databases::MAINTENANCE_DATABASE,
+};
 
 use super::{
     MigrationError, TIMEOUT,
     access::Access,
-    connect_here, connect_source, find_leader,
-    objects::{Stage, clear, observe_stage},
-    side::{Side, drop_slot, drop_subscription, last_limit, one, render_limits, unsubscribe},
+    connect_here,
+    follower_writes::explain_lock,
+    hosted::grants::render_reopening,
+    leader::{Answering, Leader, find_leader, identify},
+    objects::{Stage, clear, observe_source_name, observe_stage},
+    side::{Side, drop_slot, drop_subscription, last_limit, list, one, render_limits, unsubscribe},
     statements::DATABASES,
+    way_back::drop_login,
 };
 use crate::{
     base::{causes::describe_chain, layout::Layout},
-    postgres::sql::SqlError,
+    postgres::sql::{Session, SqlError},
     state::agent::Agent,
 };
 
@@ -24,20 +31,15 @@ const RESTORED_TIMEOUT: Duration = Duration::from_secs(60);
 /// Takes away what the migration needed: here in any case, and on the other server if that still exists and answers.
 pub(super) async fn end(
     agent: &Agent,
-    source: &ServerAccess,
+    request: &MigrationRequest,
     folder: &Path,
 ) -> Result<MigrationReport, MigrationError> {
     let ours = find_begun(&agent.layout).await?;
     if ours.databases.is_empty() {
-        return Ok(MigrationReport {
-            phase: MigrationPhase::Apart,
-            message: None,
-            is_failing: false,
-            differences: None,
-        });
+        return Ok(MigrationReport::brief(MigrationPhase::Apart, None));
     }
-    let (theirs, mut left) = match source.uri.is_empty() {
-        false => match async { connect_source(&Access::open(source, folder).await?, &ours.names()).await }.await {
+    let (theirs, mut left) = match request.source.uri.is_empty() {
+        false => match connect_source(request, folder, &ours).await {
             Ok(side) => (Some(side), None),
             Err(error) => (None, Some(describe_chain(&error))),
         },
@@ -49,13 +51,23 @@ pub(super) async fn end(
     {
         theirs.open().await?;
     }
+    // The record of a hosted source's grants is dropped below, so the status and the log keep it.
+    let reopening = match theirs.as_ref().filter(|theirs| theirs.is_hosted) {
+        Some(theirs) => Some(render_reopening(theirs).await?).filter(|statements| !statements.is_empty()),
+        None => None,
+    };
+    let closed =
+        reopening.map(|statements| format!("the source stays closed, and these statements open it: {statements}"));
+    closed.iter().for_each(|sentence| tracing::info!("{sentence}"));
     for (index, (_, own)) in ours.databases.iter().enumerate() {
         match theirs.as_ref().and_then(|theirs| theirs.databases.get(index)) {
             Some((_, other)) => {
                 unsubscribe(other, Some(own), TIMEOUT).await?;
                 unsubscribe(own, Some(other), TIMEOUT).await?;
-                if let Err(error) = clear(other, "").await {
-                    left = Some(describe_chain(&error));
+                match clear(other, "").await.map_err(explain_lock) {
+                    Err(error @ MigrationError::Waits(_)) => return Err(error),
+                    Err(error) => left = Some(describe_chain(&error)),
+                    Ok(()) => {}
                 }
             }
             None => {
@@ -64,21 +76,41 @@ pub(super) async fn end(
             }
         }
     }
+    drop_login(&ours.admin).await?;
     let is_open = ours.is_open().await? == Some(true);
     for (name, own) in &ours.databases {
         // In one transaction: a call that goes on after an interruption sees by what is closed who took the writes.
         let open = if is_open { String::new() } else { render_limits(once((name.as_str(), last_limit(own).await?))) };
-        clear(own, &open).await?;
+        clear(own, &open).await.map_err(explain_lock)?;
     }
     let message = left.map(|why| {
         format!("the publications, slots and subscriptions called pgherd_migration are left on the other server, and slots keep its WAL: {why}")
     });
-    Ok(MigrationReport {
-        phase: if leads { MigrationPhase::Completed } else { MigrationPhase::Cancelled },
-        message,
-        is_failing: false,
-        differences: None,
-    })
+    let message = message.into_iter().chain(closed).reduce(|first, second| format!("{first}; {second}"));
+    Ok(MigrationReport::brief(if leads { MigrationPhase::Completed } else { MigrationPhase::Cancelled }, message))
+}
+
+async fn connect_source(request: &MigrationRequest, folder: &Path, ours: &Side) -> Result<Side, MigrationError> {
+    let source = Access::open(request, folder).await?;
+    let admin = source.connect_admin(TIMEOUT).await?;
+    if identify([&admin, &ours.admin]).await? != Answering::AnotherPrimary {
+        return Err(MigrationError::Waits("its address leads to a replica or to this cluster".to_owned()));
+    }
+    Ok(Side::of_source(&source, admin, list_source_names(ours).await?).await?)
+}
+
+/// What the databases of this cluster are called on the source.
+pub(super) async fn list_source_names(ours: &Side) -> Result<Vec<String>, SqlError> {
+    let mut names = Vec::new();
+    for session in ours.sessions() {
+        names.push(observe_source_name(session).await?);
+    }
+    Ok(names)
+}
+
+/// The databases of this cluster that a migration can have filled.
+async fn list_own_databases(admin: &Session) -> Result<Vec<String>, SqlError> {
+    Ok(list(admin, DATABASES).await?.into_iter().filter(|name| name != MAINTENANCE_DATABASE).collect())
 }
 
 /// Frees restored data of a migration that ran when it was backed up: it can't go on from there, and would keep clients out. Touches no other
@@ -86,8 +118,10 @@ pub(super) async fn end(
 pub(crate) async fn clear_restored(agent: &Agent) -> Result<Vec<String>, SqlError> {
     let admin = connect_here(&agent.layout, "postgres", RESTORED_TIMEOUT).await?;
     let mut told = Vec::new();
-    for row in admin.query(DATABASES, &[]).await? {
-        let name: &str = row.get(0);
+    admin.execute("SET synchronous_commit = local").await?;
+    drop_login(&admin).await?;
+    for name in &list_own_databases(&admin).await? {
+        let name = name.as_str();
         let session = match connect_here(&agent.layout, name, RESTORED_TIMEOUT).await {
             // The status names databases that can't be opened.
             Err(error) if error.refusal().is_some() => continue,
@@ -112,7 +146,7 @@ pub(crate) async fn clear_restored(agent: &Agent) -> Result<Vec<String>, SqlErro
 /// The databases that move, or have moved.
 pub(super) async fn find_begun(layout: &Layout) -> Result<Side, MigrationError> {
     let admin = connect_here(layout, "postgres", TIMEOUT).await?;
-    let names: Vec<String> = admin.query(DATABASES, &[]).await?.iter().map(|row| row.get(0)).collect();
+    let names: Vec<String> = list_own_databases(&admin).await?;
     let mut databases = Vec::new();
     for name in names {
         let session = connect_here(layout, &name, TIMEOUT).await?;
@@ -120,7 +154,7 @@ pub(super) async fn find_begun(layout: &Layout) -> Result<Side, MigrationError> 
             databases.push((name, session));
         }
     }
-    Ok(Side { admin, databases })
+    Ok(Side { admin, databases, is_hosted: false })
 }
 
 /// Whether this cluster takes the writes; where the other server can't say, or each takes some, whether it lets clients in.
@@ -128,7 +162,7 @@ async fn leads(ours: &Side, theirs: Option<&Side>) -> Result<bool, MigrationErro
     if let Some(theirs) = theirs {
         match find_leader(theirs, ours).await {
             Err(MigrationError::Refused(_)) => {}
-            found => return found,
+            found => return found.map(|leader| leader != Leader::Source),
         }
     }
     Ok(ours.is_open().await? != Some(false))

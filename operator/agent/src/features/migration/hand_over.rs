@@ -5,10 +5,12 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    MigrationError, TIMEOUT,
+    MigrationError, TIMEOUT, follower_writes,
+    hosted::drift::Checked,
     objects::list_unpublished,
-    side::{Side, has_subscription, make_slot, one, subscribe, unsubscribe},
+    side::{Side, drop_slot, has_subscription, make_slot, one, subscribe, unsubscribe},
     statements::{ALL_SEQUENCES, END_CLIENTS, LAST_LIMIT, WRITERS},
+    writers::refuse_clients,
 };
 use crate::postgres::sql::{Session, SqlError};
 
@@ -20,20 +22,35 @@ const QUICK: Duration = Duration::from_millis(200);
 /// On servers that are always slower than that, the move goes on after so many rehearsals.
 const REHEARSALS: usize = 10;
 
+/// What one move of the writes has to observe.
+pub(super) struct Terms<'a> {
+    /// The superusers for which it does not wait.
+    pub(super) accepted: &'a [String],
+    /// The former leader is to follow, so the new one needs slots.
+    pub(super) has_way_back: bool,
+    /// The schemas of a leader without a guard.
+    pub(super) schemas: Option<Checked<'a>>,
+}
+
 /// Moves the writes from one server to the other.
-pub(super) async fn hand_over(from: &Side, to: &Side) -> Result<(), MigrationError> {
+pub(super) async fn hand_over(from: &Side, to: &Side, terms: &Terms<'_>) -> Result<(), MigrationError> {
     if let Some(trouble) = from.find_trouble().await? {
         return Err(MigrationError::Waits(format!("writes can't move yet: {trouble}")));
     }
     if from.is_open().await? == Some(true) {
         refuse_new_tables(from).await?;
+        refuse_clients(from, terms.accepted).await?;
         // A new slot waits for every transaction of its server. Prepared ones of the leader outlive their sessions.
         outwait_writers(to, false, "that is to take them").await?;
         outwait_writers(from, true, "that takes them").await?;
+        for session in to.sessions() {
+            follower_writes::stop_watching(session).await.map_err(follower_writes::explain_lock)?;
+        }
         rehearse(from, to).await?;
+        refuse_clients(from, terms.accepted).await?;
     }
     from.close().await?;
-    if let Err(error) = pass_on(from, to).await {
+    if let Err(error) = pass_on(from, to, terms).await {
         from.open().await?;
         return Err(error);
     }
@@ -115,7 +132,7 @@ async fn outwait_writers(side: &Side, only_prepared: bool, server: &str) -> Resu
 }
 
 /// The follower gets all that the leader has, and keeps what will be written to it from now on.
-async fn pass_on(from: &Side, to: &Side) -> Result<(), MigrationError> {
+async fn pass_on(from: &Side, to: &Side, terms: &Terms<'_>) -> Result<(), MigrationError> {
     let end = Instant::now() + TIMEOUT;
     // One that was let in a moment ago may not be listed the first time.
     let mut quiet = 0;
@@ -132,7 +149,12 @@ async fn pass_on(from: &Side, to: &Side) -> Result<(), MigrationError> {
             "{prepared} prepared transactions are open: COMMIT PREPARED or ROLLBACK PREPARED them, as pg_prepared_xacts names them"
         )));
     }
+    if let Some(schemas) = &terms.schemas {
+        schemas.confirm().await?;
+    }
     let marks = mark(from, LAST_LIMIT).await?;
+    // A superuser that has connected since the last look could write behind the mark.
+    refuse_clients(from, terms.accepted).await?;
     for ((session, mark), (_, source)) in
         to.databases.iter().map(|(_, session)| session).zip(&marks).zip(&from.databases)
     {
@@ -144,7 +166,12 @@ async fn pass_on(from: &Side, to: &Side) -> Result<(), MigrationError> {
             let set: Vec<String> = source.query(&question, &[]).await?.iter().map(|row| row.get(0)).collect();
             session.execute(&set.join("; ")).await?;
         }
-        make_slot(session).await?;
+        if terms.has_way_back {
+            make_slot(session).await?;
+        } else {
+            // An earlier attempt with a way back may have left one.
+            drop_slot(session, Duration::ZERO).await?;
+        }
     }
     Ok(await_durable(to).await?)
 }
@@ -161,18 +188,23 @@ async fn mark(side: &Side, limit: &str) -> Result<Vec<i64>, SqlError> {
     Ok(marks)
 }
 
-/// Has the follower follow the leader, where it does not yet; the leader's own subscription is of before.
+/// Has the follower follow the leader, where it does not yet; the leader's own subscription is of before. `conninfo` leads to the
+/// leader's database with this name, and is None after a final move.
 pub(super) async fn turn(
     leader: &Side,
     follower: &Side,
-    conninfo: impl Fn(&str) -> String,
+    conninfo: Option<impl Fn(&str) -> String>,
 ) -> Result<(), MigrationError> {
-    follower.suspend().await?;
-    for ((name, first), (_, second)) in leader.databases.iter().zip(&follower.databases) {
+    if conninfo.is_some() {
+        follower.suspend().await?;
+    }
+    for ((name, first), second) in leader.databases.iter().zip(follower.sessions()) {
         if has_subscription(first).await? {
             unsubscribe(first, Some(second), TIMEOUT).await?;
         }
-        if !has_subscription(second).await? {
+        if let Some(conninfo) = &conninfo
+            && !has_subscription(second).await?
+        {
             subscribe(second, first, &conninfo(name), false).await?;
         }
     }

@@ -17,14 +17,14 @@ use crate::{
         sql::{Session, SqlError},
         views::fill_views,
     },
-    state::agent::MigrationWork,
+    state::migration::MigrationWork,
 };
 
 /// Small databases are done within this time, and then need no second call.
 const MOMENT: Duration = Duration::from_secs(3);
 const IS_DONE: &str = "SELECT to_regclass('pgherd_migration.unfilled') IS NOT NULL";
-pub(super) const FILLED_VIEWS: &str =
-    "SELECT oid::regclass::text FROM pg_class WHERE relkind = 'm' AND relispopulated ORDER BY oid";
+pub(super) const FILLED_VIEWS: &str = "SELECT c.oid::regclass::text FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+    WHERE relkind = 'm' AND relispopulated AND NOT current_setting('pgherd.left_out_schemas')::jsonb ? nspname::text ORDER BY c.oid";
 const UNANALYZED: &str = "SELECT relid::regclass::text FROM pg_stat_user_tables \
     WHERE last_analyze IS NULL AND last_autoanalyze IS NULL AND pg_relation_size(relid) > 0";
 

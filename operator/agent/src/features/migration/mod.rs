@@ -9,42 +9,52 @@ mod access;
 pub mod compare;
 mod copy;
 mod database;
+mod definitions;
 mod differences;
 mod end;
 mod failures;
+mod follower_writes;
+mod guard;
 mod hand_over;
+mod hosted;
+mod leader;
+mod left_behind;
 mod maintenance;
 mod objects;
 mod obstacles;
+mod plan;
 mod properties;
 mod schema;
 mod side;
 mod statements;
+mod step;
 mod suspension;
+mod way_back;
+mod writers;
 
 use std::{io, sync::Arc, time::Duration};
 
 use pgherd_core::{
     agent_api::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest},
+    moving::databases::ChoiceError,
     postgres::{dump_contents::DumpError, session_settings::NO_TRIGGERS},
 };
 
 pub(crate) use self::end::clear_restored;
 use self::{
     access::Access,
-    differences::find_differences,
-    properties::{Declared, Properties},
-    side::Side,
-    statements::{DATABASES, NAME},
+    leader::{Answering, identify},
+    plan::Plan,
+    statements::{LEFT_OUT_EXTENSIONS, LEFT_OUT_SCHEMAS, NAME},
 };
 use crate::{
-    base::{causes::describe_chain, layout::Layout},
+    base::layout::Layout,
     postgres::{
         binaries::ProgramError,
         remote::AccessError,
         sql::{Session, SqlError},
     },
-    state::agent::{Agent, MigrationWork},
+    state::{agent::Agent, migration::MigrationMemory},
 };
 
 /// A question, and everything that is done while clients wait.
@@ -68,6 +78,8 @@ pub enum MigrationError {
     #[error("how the other server is reached can't be used: {0}")]
     Access(#[from] AccessError),
     #[error(transparent)]
+    Choice(#[from] ChoiceError),
+    #[error(transparent)]
     Sql(#[from] SqlError),
     #[error(transparent)]
     Program(#[from] ProgramError),
@@ -77,6 +89,14 @@ pub enum MigrationError {
     File(#[from] io::Error),
     #[error("failed to read JSON")]
     Json(#[from] serde_json::Error),
+}
+
+impl MigrationError {
+    /// It does not pass by itself.
+    #[must_use]
+    pub fn needs_user(&self) -> bool {
+        !matches!(self, Self::NotPrimary | Self::Waits(_) | Self::Sql(_))
+    }
 }
 
 /// Brings both servers nearer to what is wanted. One call at a time does so, and to its end, whether the caller waits or not.
@@ -89,8 +109,8 @@ pub async fn migrate(agent: &Arc<Agent>, request: MigrationRequest) -> Result<Mi
     }
     let agent = Arc::clone(agent);
     let step = tokio::spawn(async move {
-        let mut work = agent.migrating.lock().await;
-        advance(&agent, &request, &mut work).await
+        let mut memory = agent.migrating.lock().await;
+        advance(&agent, &request, &mut memory).await
     });
     step.await.unwrap_or_else(|error| Err(MigrationError::Waits(error.to_string())))
 }
@@ -98,142 +118,44 @@ pub async fn migrate(agent: &Arc<Agent>, request: MigrationRequest) -> Result<Mi
 async fn advance(
     agent: &Agent,
     request: &MigrationRequest,
-    work: &mut Option<MigrationWork>,
+    memory: &mut MigrationMemory,
 ) -> Result<MigrationReport, MigrationError> {
-    let folder = agent.layout.run.join(NAME);
+    let folder = agent.layout.run.join(NAME).join("source");
     if request.goal == MigrationGoal::Apart {
-        *work = None;
-        return end::end(agent, &request.source, &folder.join("source")).await;
+        *memory = MigrationMemory::default();
+        return end::end(agent, request, &folder).await;
     }
-    let source = Access::open(&request.source, &folder.join("source")).await?;
-    let own = Access::new(&request.own, &folder.join("own"))?;
-    let names = find_databases(&source, &request.databases).await?;
-    let declared = Declared::new(agent, request);
-    copy::copy_all(&agent.layout, &source, &names, &declared).await?;
-    let (theirs, ours) = (connect_source(&source, &names).await?, connect_own(agent, &names).await?);
-    let we_lead = find_leader(&theirs, &ours).await?;
-    let (leader, follower) = if we_lead { (&ours, &theirs) } else { (&theirs, &ours) };
-    let log = agent.server.postgres.log();
-    let failure = failures::find_failure(leader, follower, (!we_lead).then_some(log)).await?;
-    let report = async |phase, message: Option<String>| MigrationReport {
-        phase,
-        message: message.into_iter().chain(failure.clone()).reduce(|first, second| format!("{first}; {second}")),
-        is_failing: failure.is_some(),
-        differences: Some(find_differences(&theirs, &ours, &declared).await),
-    };
-    if !we_lead && let Some(message) = look_after(&agent.layout, &theirs, &ours, work).await? {
-        return Ok(report(MigrationPhase::Copying, Some(message)).await);
+    let source = Access::open(request, &folder).await?;
+    let admins = [source.connect_admin(TIMEOUT).await?, connect_here(&agent.layout, "postgres", TIMEOUT).await?];
+    let answering = identify(admins.each_ref()).await?;
+    if answering != Answering::AnotherPrimary
+        && let Some(report) = do_without_source(&agent.layout, answering).await?
+    {
+        return Ok(report);
     }
-    let conninfo = |name: &str| if we_lead { own.conninfo_there(name) } else { source.conninfo_here(name) };
-    // Also before they change places: whoever takes over must follow.
-    let turned = hand_over::turn(leader, follower, conninfo).await;
-    let wants_us = request.goal == MigrationGoal::Here;
-    let phase = if wants_us { MigrationPhase::Leading } else { MigrationPhase::Following };
-    if we_lead != wants_us {
-        turned?;
-        if let Some(failure) = &failure
-            && leader.is_open().await? == Some(true)
-        {
-            return Err(MigrationError::Refused(format!("writes can't move, because {failure}")));
-        }
-        if wants_us {
-            // No guard keeps roles and settings from changing since the first copy.
-            Properties::observe(&theirs.admin, &ours.admin, &ours.names()).await?.copy(&ours.admin, &declared).await?;
-        }
-        hand_over::hand_over(leader, follower).await?;
-        // Clients are led to the new leader by whoever asked: that comes first.
-        return Ok(MigrationReport {
-            phase,
-            message: Some("the other server is to follow next".to_owned()),
-            is_failing: false,
-            differences: None,
-        });
-    }
-    if leader.is_open().await? == Some(false) {
-        if follower.follows().await? {
-            // A move that was cut off may have made it ready for clients.
-            follower.suspend().await?;
-        }
-        leader.open().await?;
-    }
-    if let Err(error) = compare::install_readers(leader).await.and(compare::install_readers(follower).await) {
-        tracing::warn!(%error, "failed to prepare the comparison of the servers");
-    }
-    let message = match turned {
-        Ok(()) => leader.find_trouble().await?,
-        Err(error) => Some(format!("the other server does not follow: {}", describe_chain(&error))),
-    };
-    Ok(report(phase, message).await)
+    let plan = Plan::observe(agent, request, source, admins.each_ref()).await?;
+    copy::copy_all(&plan, &mut memory.trial).await?;
+    let sides = plan.connect(admins).await?;
+    step::take_step(&plan, sides.each_ref(), memory).await
 }
 
-/// True where it is this cluster.
-async fn find_leader(theirs: &Side, ours: &Side) -> Result<bool, MigrationError> {
-    let we_follow = ours.follows().await?;
-    match (theirs.is_open().await?, ours.is_open().await?) {
-        (Some(true), Some(false)) => Ok(false),
-        (Some(false), Some(true)) => Ok(true),
-        // Cut off while they changed places: whoever follows does not have everything yet.
-        (Some(false), Some(false)) => Ok(!we_follow),
-        // A spec can say how many connections a database takes, also where none may come yet.
-        (Some(true), Some(true)) if we_follow != theirs.follows().await? => {
-            let follower = if we_follow { ours } else { theirs };
-            follower.close().await?;
-            Ok(!we_follow)
-        }
-        _ => Err(MigrationError::Refused(
-            "some of the databases take writes here and some on the other server: change spec.migration.databases only while writes is Source".to_owned(),
-        )),
+/// For an address that leads to no other primary. None if the migration has not begun, so that all obstacles are named together.
+async fn do_without_source(layout: &Layout, answering: Answering) -> Result<Option<MigrationReport>, MigrationError> {
+    let ours = end::find_begun(layout).await?;
+    let what = if answering == Answering::Replica { "a replica" } else { "this cluster" };
+    let trouble = format!("the address of the other server leads to {what}");
+    if ours.databases.is_empty() {
+        let refusal = MigrationError::Refused(format!("{trouble}: correct spec.migration.from"));
+        return if answering == Answering::Replica { Ok(None) } else { Err(refusal) };
     }
-}
-
-async fn find_databases(source: &Access, wanted: &[String]) -> Result<Vec<String>, MigrationError> {
-    let rows = source.connect("postgres", TIMEOUT).await?.query(DATABASES, &[]).await?;
-    let there: Vec<String> = rows.iter().map(|row| row.get(0)).collect();
-    if let Some(missing) = wanted.iter().find(|name| !there.contains(name)) {
-        return Err(MigrationError::Refused(format!(
-            "the other server has no database {missing}: correct spec.migration.databases"
-        )));
+    if ours.is_open().await? == Some(true) {
+        let message = format!("{trouble}. If you no longer need the former server, remove spec.migration");
+        return Ok(Some(MigrationReport::brief(MigrationPhase::Leading, Some(message))));
     }
-    let found = if wanted.is_empty() { there } else { wanted.to_vec() };
-    if found.is_empty() {
-        return Err(MigrationError::Refused("the other server has no database but postgres".to_owned()));
-    }
-    Ok(found)
-}
-
-async fn connect_source(source: &Access, names: &[impl AsRef<str>]) -> Result<Side, MigrationError> {
-    let mut databases = Vec::new();
-    for name in names {
-        let name = name.as_ref();
-        databases.push((name.to_owned(), source.connect(name, TIMEOUT).await?));
-    }
-    Ok(Side { admin: source.connect("postgres", TIMEOUT).await?, databases })
+    Err(MigrationError::Waits(trouble))
 }
 
 async fn connect_here(layout: &Layout, database: &str, time_limit: Duration) -> Result<Session, SqlError> {
-    Session::connect_own_with(layout, database, &[NO_TRIGGERS], time_limit).await
-}
-
-async fn connect_own(agent: &Agent, names: &[String]) -> Result<Side, MigrationError> {
-    let mut databases = Vec::new();
-    for name in names {
-        databases.push((name.clone(), connect_here(&agent.layout, name, TIMEOUT).await?));
-    }
-    Ok(Side { admin: connect_here(&agent.layout, "postgres", TIMEOUT).await?, databases })
-}
-
-/// What is still to come, for people; once all tables are here they get what only a server itself can make.
-async fn look_after(
-    layout: &Layout,
-    theirs: &Side,
-    ours: &Side,
-    work: &mut Option<MigrationWork>,
-) -> Result<Option<String>, MigrationError> {
-    let (copied, all) = failures::count_copied(ours).await?;
-    if copied < all {
-        return Ok(Some(format!("{copied} of {all} tables are copied")));
-    }
-    let database = maintenance::maintain(layout, theirs, ours, work).await?;
-    Ok(database
-        .map(|name| format!("all tables are copied; the database {name} gets its statistics and materialized views")))
+    let settings = [NO_TRIGGERS, (LEFT_OUT_SCHEMAS, "[]"), (LEFT_OUT_EXTENSIONS, "[]")];
+    Session::connect_own_with(layout, database, &settings, time_limit).await
 }

@@ -1,48 +1,25 @@
 //! What a migration puts into each database on both servers: a schema, a publication and a guard.
 //!
-//! An ordinary role can create objects with the same names. Only those of a superuser count, and no others are read or dropped.
+//! An ordinary role can create objects with the same names. Only those of a superuser or of the migration's login count, and no others are read or dropped.
+
+use pgherd_core::postgres::quote::quote_literal;
 
 use super::{
+    follower_writes, guard,
     side::one,
-    statements::{NAME, TABLES},
+    statements::{NAME, TABLES, TRUSTED},
     suspension::resume,
 };
 use crate::postgres::sql::{Session, SqlError};
 
-const OBSERVE: &str = "WITH trusted AS (SELECT oid FROM pg_roles WHERE rolsuper) \
+const OBSERVE: &str = "WITH trusted AS :trusted \
     SELECT EXISTS (SELECT FROM pg_publication WHERE pubname = nspname AND pubowner IN (TABLE trusted)) \
       AND EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND relname = 'mark') \
     FROM pg_namespace n WHERE nspname = 'pgherd_migration' AND nspowner IN (TABLE trusted) \
       AND NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND (relkind NOT IN ('r', 'i') OR relowner NOT IN (TABLE trusted)))";
 
-/// What a database has while it moves: marks that tell the other server that everything has arrived, and a guard, since nobody carries changes of the schema over.
-/// From version 17 on event triggers are off in pgherd's own sessions. They don't learn what a GRANT is on: it passes if the catalog rows of
-/// no permanent table were written since the transaction began.
-const PREPARE: &str = "CREATE TABLE pgherd_migration.mark (id int8 PRIMARY KEY, connection_limit int4 NOT NULL); \
-    CREATE FUNCTION pgherd_migration.guard() RETURNS event_trigger LANGUAGE plpgsql SET search_path = pg_catalog AS $guard$ \
-    DECLARE changed text; \
-    BEGIN \
-      IF current_setting('application_name') = 'pgherd' OR current_setting('pgherd.migration_guard', true) = 'off' THEN RETURN; END IF; \
-      IF tg_event = 'sql_drop' THEN \
-        SELECT min(object_identity) INTO changed FROM pg_event_trigger_dropped_objects() WHERE NOT is_temporary \
-          AND NOT (object_type IN ('rule', 'trigger', 'policy') AND address_names[1] ~ '^pg_temp'); \
-      ELSE \
-        SELECT min(coalesce(object_identity, object_type)) INTO changed FROM pg_event_trigger_ddl_commands() \
-          WHERE schema_name IS DISTINCT FROM 'pg_temp' AND command_tag NOT IN ('REFRESH MATERIALIZED VIEW', 'REINDEX') \
-          AND CASE WHEN object_type IN ('rule', 'trigger', 'policy') \
-            THEN (pg_identify_object_as_address(classid, objid, objsubid)).object_names[1] !~ '^pg_temp' \
-            WHEN command_tag IN ('GRANT', 'REVOKE') AND object_type IN ('TABLE', 'SEQUENCE') \
-            THEN EXISTS (SELECT FROM pg_class c WHERE relpersistence <> 't' \
-              AND (age(c.xmin) <= 0 OR c.oid IN (SELECT attrelid FROM pg_attribute a WHERE age(a.xmin) <= 0))) \
-            ELSE true END; \
-      END IF; \
-      IF changed IS NOT NULL THEN \
-        RAISE EXCEPTION '% of % is refused while this database moves to another server', tg_tag, changed \
-          USING HINT = 'Wait until spec.migration is removed, or make the change on both servers after SET pgherd.migration_guard = off.'; \
-      END IF; \
-    END $guard$; \
-    CREATE EVENT TRIGGER pgherd_migration_ddl ON ddl_command_end EXECUTE FUNCTION pgherd_migration.guard(); \
-    CREATE EVENT TRIGGER pgherd_migration_drop ON sql_drop EXECUTE FUNCTION pgherd_migration.guard()";
+/// Its rows tell the other server that everything has arrived.
+const CREATE_MARKS: &str = "CREATE TABLE pgherd_migration.mark (id int8 PRIMARY KEY, connection_limit int4 NOT NULL)";
 
 /// The superuser's default privileges must open nothing in the schema to other roles.
 const CREATE_SCHEMA: &str = "CREATE SCHEMA pgherd_migration; DO $$ BEGIN EXECUTE array_to_string(ARRAY( \
@@ -59,19 +36,36 @@ pub(super) enum Stage {
 }
 
 pub(super) async fn observe_stage(session: &Session) -> Result<Stage, SqlError> {
-    Ok(match session.query(OBSERVE, &[]).await?.first().map(|row| row.get(0)) {
+    Ok(match session.query(&OBSERVE.replace(":trusted", TRUSTED), &[]).await?.first().map(|row| row.get(0)) {
         None => Stage::Untouched,
         Some(false) => Stage::Begun,
         Some(true) => Stage::Published,
     })
 }
 
-pub(super) async fn begin(session: &Session) -> Result<(), SqlError> {
-    if observe_stage(session).await? == Stage::Untouched { session.execute(CREATE_SCHEMA).await } else { Ok(()) }
+/// `source_name` is the database's name on the source.
+pub(super) async fn begin(session: &Session, source_name: &str) -> Result<(), SqlError> {
+    if observe_stage(session).await? == Stage::Untouched {
+        session.execute(&render_schema(source_name)).await
+    } else {
+        Ok(())
+    }
+}
+
+/// The end of a migration needs the name on the source, and the spec is gone by then.
+fn render_schema(source_name: &str) -> String {
+    format!("{CREATE_SCHEMA}; COMMENT ON SCHEMA {NAME} IS {}", quote_literal(source_name))
+}
+
+/// What the session's database is called on the source. Before 0.11.0, it always kept its name.
+pub(super) async fn observe_source_name(own: &Session) -> Result<String, SqlError> {
+    let query =
+        "SELECT coalesce(obj_description('pgherd_migration'::regnamespace, 'pg_namespace'), current_database()::text)";
+    Ok(one(own, query, &[]).await?.get(0))
 }
 
 /// Installs all of it in one transaction, unless it is there.
-pub(super) async fn publish(session: &Session) -> Result<(), SqlError> {
+pub(super) async fn publish(session: &Session, source_name: &str) -> Result<(), SqlError> {
     let remove = match observe_stage(session).await? {
         Stage::Published => return Ok(()),
         Stage::Begun => "DROP SCHEMA pgherd_migration CASCADE",
@@ -79,9 +73,10 @@ pub(super) async fn publish(session: &Session) -> Result<(), SqlError> {
     };
     let tables = format!("SELECT coalesce(string_agg(format(', ONLY %I.%I', n.nspname, c.relname), ''), '') {TABLES}");
     let tables: String = one(session, &tables, &[]).await?.get(0);
+    let (schema, guard) = (render_schema(source_name), guard::INSTALL);
     session
         .execute(&format!(
-            "{remove}; {CREATE_SCHEMA}; {PREPARE}; CREATE PUBLICATION {NAME} FOR TABLE {NAME}.mark{tables}"
+            "{remove}; {schema}; {CREATE_MARKS}; {guard}; CREATE PUBLICATION {NAME} FOR TABLE {NAME}.mark{tables}"
         ))
         .await
 }
@@ -103,5 +98,6 @@ pub(super) async fn clear(session: &Session, more: &str) -> Result<(), SqlError>
         Stage::Published => "DROP PUBLICATION pgherd_migration",
     };
     resume(session).await?;
+    follower_writes::stop_watching(session).await?;
     session.execute(&format!("{more}{publication}; DROP SCHEMA pgherd_migration CASCADE")).await
 }

@@ -2,20 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use pgherd_core::moving::{databases::Moving, facts::EXTENSIONS};
 use tokio_postgres::error::SqlState;
 
 use super::{
-    COPY_TIMEOUT, MigrationError,
-    access::Access,
-    connect_here,
+    COPY_TIMEOUT, MigrationError, connect_here,
     database::{exists, has_own_tables},
+    hosted::{former_role, rights::Rights},
+    plan::Plan,
     side::{observe_layout, one},
-    statements::TABLES,
+    statements::{IS_EXTENSION_LEFT_OUT, IS_LEFT_OUT, TABLES, TRUSTED},
+    way_back,
 };
-use crate::{
-    base::layout::Layout,
-    postgres::sql::{Session, SqlError},
-};
+use crate::postgres::sql::{Session, SqlError};
 
 /// So many objects are named for each problem of a database.
 const NAMED: usize = 50;
@@ -25,46 +24,64 @@ const MAX_BYTES: usize = 24_000;
 const PASSES_SETTINGS: [i32; 4] = [150_016, 160_012, 170_008, 180_002];
 
 const SERVER: &str = "SELECT current_setting('server_version_num')::int4 AS version, current_setting('wal_level') AS wal_level, \
-    session_user::text AS login, current_setting('is_superuser')::bool AS is_superuser, pg_is_in_recovery() AS is_replica, \
+    pg_is_in_recovery() AS is_replica, \
     current_setting('max_replication_slots')::int8 - (SELECT count(*) FROM pg_replication_slots \
       WHERE slot_name !~ '^(pgherd_migration_|pg_[0-9]+_sync_)') AS max_replication_slots, \
     current_setting('max_wal_senders')::int8 - (SELECT count(*) FROM pg_stat_replication \
       WHERE application_name !~ '^(pgherd_migration$|pg_[0-9]+_sync_)') AS max_wal_senders, \
     current_setting('max_logical_replication_workers')::int8 AS max_logical_replication_workers, \
     current_setting('max_worker_processes')::int8 - 1 AS max_worker_processes";
-const NO_KEY: (&str, &str) = (
-    "tables have no primary key, so changed rows could not be found on the other server",
-    "Give them one, or run ALTER TABLE … REPLICA IDENTITY FULL",
-);
+/// Each table without a key: its name, whether its whole row identifies it, and a unique index that could identify its rows.
+const WITHOUT_KEY: &str = "SELECT c.oid::regclass::text, c.relreplident = 'f', ( \
+      SELECT quote_ident(i.relname) FROM pg_index JOIN pg_class i ON i.oid = indexrelid \
+      WHERE indrelid = c.oid AND indisunique AND indisvalid AND indimmediate AND indpred IS NULL AND indexprs IS NULL AND NOT EXISTS ( \
+        SELECT FROM pg_attribute WHERE attrelid = c.oid AND attnum = ANY (indkey[:indnkeyatts - 1]) AND (NOT attnotnull OR attgenerated <> '')) \
+      ORDER BY indnkeyatts, 1 LIMIT 1) \
+    :tables AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid \
+      AND indimmediate AND (indisreplident OR indisprimary AND c.relreplident IN ('d', 'f'))) ORDER BY 1";
+/// So many statements for tables without a key fit into the message.
+const STATEMENT_BYTES: usize = 16_000;
 const NOT_COMPARABLE: (&str, &str) = (
     "tables have no primary key and a column that can't be compared, such as json, xml or point",
     "Give them a primary key, and REPLICA IDENTITY DEFAULT",
 );
 
-/// `waiting` are those of the `total` databases that have not come over yet.
-pub(super) async fn refuse_obstacles(
-    layout: &Layout,
-    source: &Access,
-    waiting: &[&str],
-    total: usize,
-) -> Result<(), MigrationError> {
-    let ours = connect_here(layout, "postgres", COPY_TIMEOUT).await?;
-    let mut obstacles = list_of_servers(&source.connect("postgres", COPY_TIMEOUT).await?, &ours, total).await?;
-    for database in waiting {
-        if exists(&ours, database).await?
-            && has_own_tables(&connect_here(layout, database, COPY_TIMEOUT).await?).await?
-        {
+/// `waiting` are the databases that have not come over yet.
+pub(super) async fn refuse_obstacles(plan: &Plan<'_>, waiting: &[&Moving]) -> Result<(), MigrationError> {
+    let (source, layout) = (&plan.source, plan.layout);
+    let (admin, ours) =
+        (source.connect_admin(COPY_TIMEOUT).await?, connect_here(layout, "postgres", COPY_TIMEOUT).await?);
+    let mut obstacles = list_of_servers(plan, &admin, &ours).await?;
+    obstacles.extend(list_of_options(plan, [&admin, &ours]).await?);
+    let names: Vec<&str> = waiting.iter().map(|database| database.there.as_str()).collect();
+    let mut rights = if source.is_hosted() { Some(Rights::observe(&admin, &names).await?) } else { None };
+    for Moving { there, here } in waiting {
+        if exists(&ours, here).await? && has_own_tables(&connect_here(layout, here, COPY_TIMEOUT).await?).await? {
             obstacles.push(format!(
-                "this cluster has a database {database} with tables of its own: drop it, or leave it out of spec.migration.databases"
+                "this cluster has a database {here} with tables of its own: drop it, or leave it out of spec.migration.databases"
             ));
         }
-        match source.connect(database, COPY_TIMEOUT).await {
-            Err(error) if error.refusal().is_some() => obstacles.push(format!(
-                "the database {database} is closed to the migration ({error}): admit its login, or leave the database out of \
-                 spec.migration.databases"
-            )),
-            theirs => obstacles.extend(list_of_database(&theirs?, &ours, database).await?),
+        let theirs = match source.connect(there, COPY_TIMEOUT).await {
+            Err(error) if error.refusal().is_some() => {
+                obstacles.push(format!(
+                    "the database {there} is closed to the migration ({error}): admit its login, or leave the database out of \
+                     spec.migration.databases"
+                ));
+                continue;
+            }
+            theirs => theirs?,
+        };
+        if let Some(rights) = &mut rights {
+            rights.add_database(&theirs, there).await?;
         }
+        obstacles.extend(list_of_database(&theirs, &ours, there).await?);
+    }
+    if let Some(mut rights) = rights {
+        if way_back::is_wanted(plan) && !rights.add_way_back(&admin).await? {
+            let obstacle = "the source lets only superusers create a subscription, so there is no way back: remove spec.migration.wayBack";
+            obstacles.insert(0, obstacle.to_owned());
+        }
+        obstacles.splice(..0, rights.describe(&admin).await?);
     }
     let mut text = match obstacles.as_slice() {
         [] => return Ok(()),
@@ -77,15 +94,26 @@ pub(super) async fn refuse_obstacles(
     Err(MigrationError::Refused(text))
 }
 
-async fn list_of_servers(theirs: &Session, ours: &Session, databases: usize) -> Result<Vec<String>, SqlError> {
-    let (there, here) = (one(theirs, SERVER, &[]).await?, one(ours, SERVER, &[]).await?);
-    let mut obstacles = Vec::new();
-    if !there.get::<_, bool>("is_superuser") {
-        obstacles.push(format!(
-            "the login {} is no superuser on the other server: use one. If the server offers none, as on Amazon RDS, move with a dump",
-            there.get::<_, &str>("login")
-        ));
+/// The fields that can't have their effect on this source.
+async fn list_of_options(plan: &Plan<'_>, admins: [&Session; 2]) -> Result<Vec<String>, SqlError> {
+    let options = plan.options();
+    if plan.source.is_hosted() {
+        let Some(name) = &options.postgres_role else { return Ok(Vec::new()) };
+        return Ok(Vec::from_iter(former_role::find_obstacle(name, admins).await?));
     }
+    let fields = [
+        ("rename.postgresRole", options.postgres_role.is_some()),
+        ("leaveOut.logins", !options.left_out_logins.is_empty()),
+    ];
+    let refuse = |(field, _)| {
+        format!("spec.migration.{field} has no effect, because the login is a superuser on the source: remove it")
+    };
+    Ok(fields.into_iter().filter(|(_, is_set)| *is_set).map(refuse).collect())
+}
+
+async fn list_of_servers(plan: &Plan<'_>, theirs: &Session, ours: &Session) -> Result<Vec<String>, SqlError> {
+    let (there, here) = (one(theirs, SERVER, &[]).await?, one(ours, SERVER, &[]).await?);
+    let (mut obstacles, databases) = (Vec::new(), plan.databases.len());
     if there.get("is_replica") {
         obstacles.push("the other server is a replica: connect to its primary".to_owned());
     }
@@ -95,16 +123,22 @@ async fn list_of_servers(theirs: &Session, ours: &Session, databases: usize) -> 
             "the other server has the newer PostgreSQL {their_major}: create this cluster with that spec.version"
         ));
     }
-    for (session, server, whose, limits) in [
-        (theirs, &there, "the other server", ["max_replication_slots", "max_wal_senders"]),
-        (ours, &here, "this cluster", ["max_logical_replication_workers", "max_worker_processes"]),
+    let of_source = match plan.source.is_hosted() {
+        true => "turn on logical replication in the service's settings",
+        false => "in a PostgresCluster set spec.postgresql.parameters.wal_level",
+    };
+    // Whoever leads is read by logical decoding. This cluster needs that only for the way back.
+    let of_own = way_back::is_wanted(plan).then_some("set spec.postgresql.parameters.wal_level");
+    for (session, server, whose, remedy, limits) in [
+        (theirs, &there, "the other server", Some(of_source), ["max_replication_slots", "max_wal_senders"]),
+        (ours, &here, "this cluster", of_own, ["max_logical_replication_workers", "max_worker_processes"]),
     ] {
-        // Whoever leads is read by logical decoding, and each of them may lead.
         let level: &str = server.get("wal_level");
-        if level != "logical" && !(level == "replica" && observe_layout(session).await?.decodes_at_replica_level) {
-            obstacles.push(format!(
-                "wal_level is {level} on {whose}, but must be logical: in a PostgresCluster set spec.postgresql.parameters.wal_level"
-            ));
+        if let Some(remedy) = remedy
+            && level != "logical"
+            && !(level == "replica" && observe_layout(session).await?.decodes_at_replica_level)
+        {
+            obstacles.push(format!("wal_level is {level} on {whose}, but must be logical: {remedy}"));
         }
         for name in limits {
             let lacking =
@@ -124,21 +158,25 @@ async fn list_of_database(theirs: &Session, ours: &Session, database: &str) -> R
     let extensions: Vec<String> =
         one(ours, "SELECT ARRAY(SELECT name::text FROM pg_available_extensions)", &[]).await?.get(0);
     let passes_settings = PASSES_SETTINGS.iter().all(|first| first / 10_000 != version / 10_000 || *first <= version);
-    let query = include_str!("obstacles.sql").replace(":tables", TABLES);
+    let query = include_str!("obstacles.sql")
+        .replace(":tables", TABLES)
+        .replace(":trusted", TRUSTED)
+        .replace(":extensions", EXTENSIONS)
+        .replace(":is_extension_left_out", IS_EXTENSION_LEFT_OUT)
+        .replace(":is_left_out", IS_LEFT_OUT);
     let rows = theirs.query(&query, &[&(version / 10_000), &extensions, &passes_settings]).await?;
     let mut problems: BTreeMap<(&str, &str), Vec<String>> = BTreeMap::new();
     for row in &rows {
         problems.entry((row.get(0), row.get(1))).or_default().push(row.get(2));
     }
-    let without_key = format!(
-        "SELECT c.oid::regclass::text, c.relreplident = 'f' {TABLES} AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid \
-         AND indimmediate AND (indisreplident OR indisprimary AND c.relreplident IN ('d', 'f'))) ORDER BY 1"
-    );
-    for row in theirs.query(&without_key, &[]).await? {
-        if !has_comparable_rows(theirs, row.get(0)).await? {
-            problems.entry(NOT_COMPARABLE).or_default().push(row.get(0));
-        } else if !row.get::<_, bool>(1) {
-            problems.entry(NO_KEY).or_default().push(row.get(0));
+    let mut statements = Vec::new();
+    for row in theirs.query(&WITHOUT_KEY.replace(":tables", TABLES), &[]).await? {
+        let (table, is_full, index): (&str, bool, Option<&str>) = (row.get(0), row.get(1), row.get(2));
+        match (has_comparable_rows(theirs, table).await?, index) {
+            (true, _) if is_full => {}
+            (_, Some(index)) => statements.push(format!(" ALTER TABLE {table} REPLICA IDENTITY USING INDEX {index};")),
+            (true, None) => statements.push(format!(" ALTER TABLE {table} REPLICA IDENTITY FULL;")),
+            (false, None) => problems.entry(NOT_COMPARABLE).or_default().push(table.to_owned()),
         }
     }
     let describe = |((problem, remedy), mut objects): ((&str, &str), Vec<String>)| {
@@ -148,7 +186,27 @@ async fn list_of_database(theirs: &Session, ours: &Session, database: &str) -> R
         }
         format!("in the database {database}, {problem}: {}. {remedy}", objects.join(", "))
     };
-    Ok(problems.into_iter().map(describe).collect())
+    Ok(problems.into_iter().map(describe).chain(describe_keyless(database, &statements)).collect())
+}
+
+fn describe_keyless(database: &str, statements: &[String]) -> Option<String> {
+    let mut bytes = 0;
+    let fits = |statement: &&String| {
+        bytes += statement.len();
+        bytes <= STATEMENT_BYTES
+    };
+    let shown: Vec<&str> = statements.iter().take_while(fits).map(String::as_str).collect();
+    let more = match statements.len() - shown.len() {
+        0 => String::new(),
+        more => format!(" The statements for {more} more tables appear here afterwards"),
+    };
+    (!shown.is_empty()).then(|| {
+        format!(
+            "in the database {database}, tables have no primary key, so changed rows could not be found on the other server. Give them \
+             one, or run:{}{more}",
+            shown.concat()
+        )
+    })
 }
 
 /// A subscriber compares whole rows by the same operators as DISTINCT. `table` is quoted.
@@ -156,7 +214,7 @@ async fn has_comparable_rows(session: &Session, table: &str) -> Result<bool, Sql
     match session.execute(&format!("PREPARE pgherd AS SELECT DISTINCT 1, * FROM ONLY {table}; DEALLOCATE pgherd")).await
     {
         Err(SqlError::Statement { source, .. }) if source.code() == Some(&SqlState::UNDEFINED_FUNCTION) => Ok(false),
-        // The login is no superuser, which is an obstacle by itself.
+        // The login lacks a right, which is an obstacle by itself.
         Err(SqlError::Statement { source, .. }) if source.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => Ok(true),
         done => done.map(|()| true),
     }

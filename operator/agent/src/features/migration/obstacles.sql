@@ -1,6 +1,6 @@
 -- What keeps one database from moving. Each row has the problem, its remedy and one object. Any role can run it, on PostgreSQL 14 or later.
 -- $1: the major version of the new cluster. $2: the extensions of its image. $3: whether its subscriptions pass their settings on.
-WITH tables AS (SELECT c.* :tables), superusers AS (SELECT oid FROM pg_roles WHERE rolsuper)
+WITH tables AS (SELECT c.* :tables), trusted AS :trusted
 SELECT 'tables force row security on their owner, so PostgreSQL can''t apply changes to them',
   'Until the migration has ended, run ALTER TABLE … NO FORCE ROW LEVEL SECURITY, or give the owner BYPASSRLS', t.oid::regclass::text
 FROM tables t JOIN pg_roles r ON r.oid = relowner
@@ -24,16 +24,35 @@ FROM tables t WHERE EXISTS (
 )
 
 UNION ALL
-SELECT 'the image of this cluster lacks extensions', 'Set spec.image to an image that has them, or drop them', quote_ident(extname)
-FROM pg_extension WHERE extname::text <> ALL ($2)
+SELECT 'the image of this cluster lacks extensions', 'Set spec.image to an image that has them, or list them in spec.migration.leaveOut.extensions',
+  quote_ident(name)
+FROM (:extensions) it WHERE name <> ALL ($2) AND NOT :is_extension_left_out
+
+UNION ALL
+SELECT 'tables force row security, which would hide rows from the migration''s login',
+  'Until the migration has ended, run ALTER TABLE … NO FORCE ROW LEVEL SECURITY, or give the login BYPASSRLS', oid::regclass::text
+FROM tables WHERE relrowsecurity AND relforcerowsecurity AND NOT (SELECT rolsuper OR rolbypassrls FROM pg_roles WHERE rolname = session_user)
+
+UNION ALL
+SELECT 'a superuser owns the database, so the migration''s login can''t close it',
+  'Give it another owner, or leave it out of spec.migration.databases', quote_ident(rolname)
+FROM pg_database JOIN pg_roles r ON r.oid = datdba WHERE datname = current_database() AND rolsuper AND NOT pg_has_role(datdba, 'USAGE')
+
+UNION ALL
+SELECT DISTINCT 'schemas have tables or sequences of a superuser, which the migration''s login can''t copy',
+  'List these schemas in spec.migration.leaveOut.schemas, or give their tables another owner', quote_ident(nspname)
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_roles r ON r.oid = relowner
+WHERE relkind IN ('r', 'p', 'S') AND nspname !~ '^(pg_|information_schema$)' AND NOT :is_left_out nspname::text
+  AND rolsuper AND NOT pg_has_role(relowner, 'USAGE')
+  AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')
 
 UNION ALL
 SELECT 'objects have names that pgherd needs', 'Rename them', object FROM (
   SELECT 'schema ' || nspname FROM pg_namespace
-  WHERE nspname = 'pgherd_rescue' OR nspname = 'pgherd_migration' AND nspowner NOT IN (TABLE superusers)
-  UNION ALL SELECT 'publication ' || pubname FROM pg_publication WHERE pubname = 'pgherd_migration' AND pubowner NOT IN (TABLE superusers)
+  WHERE nspname = 'pgherd_rescue' OR nspname = 'pgherd_migration' AND nspowner NOT IN (TABLE trusted)
+  UNION ALL SELECT 'publication ' || pubname FROM pg_publication WHERE pubname = 'pgherd_migration' AND pubowner NOT IN (TABLE trusted)
   UNION ALL SELECT 'subscription ' || subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid
-  WHERE subname = 'pgherd_migration' AND datname = current_database() AND subowner NOT IN (TABLE superusers)
+  WHERE subname = 'pgherd_migration' AND datname = current_database() AND subowner NOT IN (TABLE trusted)
 ) taken (object)
 
 UNION ALL

@@ -5,10 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use pgherd_core::{
     agent_api::MigrationRequest,
-    postgres::roles::{Access, OWN_ROLES, WantedRole},
+    postgres::{
+        quote::quote_identifier,
+        roles::{Access, OWN_ROLES, WantedRole},
+    },
 };
 
-use super::side::one;
+use super::{
+    hosted::{former_role::MARK, grants::IS_OPEN},
+    side::{list, one},
+};
 use crate::{
     postgres::{
         roles::{read_app_credentials, render_is_powerful},
@@ -19,6 +25,24 @@ use crate::{
 
 /// In place of `pg_parameter_acl` before PostgreSQL 15.
 const NO_PARAMETER_ACL: &str = "(SELECT ''::text AS parname, NULL::aclitem[] AS paracl)";
+
+/// The names of the roles that hosted services make for themselves begin with one of these.
+const OF_VENDORS: [&str; 8] =
+    ["rds_", "rdsadmin", "cloudsql", "azure_", "azuresu", "supabase_", "neon_", "cloud_admin"];
+
+pub(super) fn is_of_vendor(role: &str) -> bool {
+    OF_VENDORS.iter().any(|prefix| role.starts_with(prefix))
+}
+
+/// How the source's names and rights become those of this cluster.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Translation<'a> {
+    pub(super) is_hosted: bool,
+    pub(super) postgres_database: Option<&'a str>,
+    pub(super) postgres_role: Option<&'a str>,
+    /// pgherd has chosen the name in `postgres_role`.
+    pub(super) marks_role: bool,
+}
 
 /// A row of `properties.sql`. No `Debug`: a value may be a secret.
 struct Property {
@@ -85,17 +109,65 @@ pub(super) struct Properties {
     /// In the order in which they can be set.
     theirs: Vec<Property>,
     ours: BTreeMap<String, Property>,
+    /// The special rights of a hosted source, which stay behind.
+    withheld: Vec<String>,
 }
 
 impl Properties {
-    /// Of all roles, and of these databases.
-    pub(super) async fn observe(theirs: &Session, ours: &Session, databases: &[&str]) -> Result<Self, SqlError> {
+    /// Of all roles, and of the databases that have these names here.
+    pub(super) async fn observe(
+        [theirs, ours]: [&Session; 2],
+        databases: &[&str],
+        translation: Translation<'_>,
+    ) -> Result<Self, SqlError> {
         let major = observe_major(ours).await?;
-        let own = observe_server(ours, databases, major).await?;
-        Ok(Self {
-            theirs: observe_server(theirs, databases, major).await?,
+        let own = observe_server(ours, databases, major, Translation::default()).await?;
+        let mut found = Self {
+            theirs: observe_server(theirs, databases, major, translation).await?,
             ours: own.into_iter().map(|property| (property.what.clone(), property)).collect(),
-        })
+            withheld: Vec::new(),
+        };
+        if translation.is_hosted {
+            let closed = format!("SELECT datname::text FROM pg_database WHERE NOT {IS_OPEN}");
+            let rename =
+                |name: String| translation.postgres_database.filter(|_| name == "postgres").map_or(name, str::to_owned);
+            found.fit_to_hosted(&Vec::from_iter(list(theirs, &closed).await?.into_iter().map(rename)), translation);
+        }
+        Ok(found)
+    }
+
+    /// A vendor restricts what the special rights permit, and this cluster does not. So a role would gain by them.
+    fn fit_to_hosted(&mut self, closed: &[String], translation: Translation<'_>) {
+        let former = translation.postgres_role;
+        let superusers = self.theirs.iter().filter(|it| it.kind == "SUPERUSER" && it.gives_power);
+        let superusers: BTreeSet<String> = superusers.map(|it| it.role.clone()).collect();
+        let is_withheld = |it: &Property| {
+            let is_vendor = superusers.contains(&it.role) || is_of_vendor(&it.role) && former != Some(&it.role);
+            match it.kind.as_str() {
+                "SUPERUSER" | "CREATEROLE" | "REPLICATION" => it.gives_power,
+                "CREATEDB" | "BYPASSRLS" => it.gives_power && is_vendor,
+                "LOGIN" => it.value == "LOGIN" && is_vendor,
+                "membership" => it.object.starts_with("pg_"),
+                // A library that the image lacks would keep the role out.
+                "parameter" | "preload" => true,
+                _ => false,
+            }
+        };
+        self.withheld = self.theirs.extract_if(.., |it| is_withheld(it)).map(|it| it.what).collect();
+        // The grants of a closed database are not the user's.
+        let counts = |it: &Property| it.kind != "password" && !(it.kind == "connect" && closed.contains(&it.object));
+        self.theirs.retain(counts);
+        self.ours.retain(|what, it| counts(it) && !self.withheld.contains(what));
+        let to_mark = self.theirs.iter_mut().find(|it| it.kind == "role" && former == Some(&it.role));
+        if let Some(role) = to_mark.filter(|_| translation.marks_role) {
+            let mark = format!("; ALTER ROLE {} SET {MARK} = '{SUPERUSER}'", quote_identifier(&role.role));
+            role.statement = role.statement.take().map(|create| create + &mark);
+        }
+    }
+
+    /// Names the special rights that stay behind.
+    pub(super) fn name_withheld(&self) -> &[String] {
+        &self.withheld
     }
 
     /// What the other server has, and this one has not or has otherwise.
@@ -180,14 +252,22 @@ pub(super) async fn observe_major(session: &Session) -> Result<i32, SqlError> {
 }
 
 /// With statements for a server of the version `for_major`.
-async fn observe_server(session: &Session, databases: &[&str], for_major: i32) -> Result<Vec<Property>, SqlError> {
+async fn observe_server(
+    session: &Session,
+    databases: &[&str],
+    for_major: i32,
+    translation: Translation<'_>,
+) -> Result<Vec<Property>, SqlError> {
     let parameter_acl = if observe_major(session).await? >= 15 { "pg_parameter_acl" } else { NO_PARAMETER_ACL };
     let query = include_str!("properties.sql")
         .replace(":is_powerful", &render_is_powerful("g.oid"))
+        .replace(":roles", if translation.is_hosted { "pg_roles" } else { "pg_authid" })
         .replace(":parameter_acl", parameter_acl);
     // The planner overrates the rows of functions, and compiling takes longer than running.
     session.execute("SET jit = off").await?;
-    let rows = session.query(&query, &[&databases, &OWN_ROLES.as_slice(), &(for_major >= 16)]).await?;
+    let (database, role) = (translation.postgres_database, translation.postgres_role);
+    let rows =
+        session.query(&query, &[&databases, &OWN_ROLES.as_slice(), &(for_major >= 16), &database, &role]).await?;
     let properties = rows.iter().map(|row| Property {
         kind: row.get(0),
         role: row.get(1),

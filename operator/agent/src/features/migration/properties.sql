@@ -1,13 +1,20 @@
 -- One row for each property of a role or a database, in the order in which they can be set. Runs on PostgreSQL 14 and later: columns that
 -- only some versions have are read through to_jsonb.
 -- $1: the databases that move. $2: pgherd's own roles. $3: whether the server that runs the statements is 16 or later.
-WITH roles AS (
-  SELECT * FROM pg_authid WHERE rolname !~ '^pg_' AND rolname::text <> ALL ($2)
+-- $4 and $5: the names for the database postgres and the role postgres, if they get other ones. All rows have the new names.
+WITH known AS (
+  SELECT oid, CASE rolname WHEN 'postgres' THEN coalesce($5::text::name, rolname) ELSE rolname END AS rolname, rolsuper, rolinherit, rolcreaterole,
+    rolcreatedb, rolcanlogin, rolreplication, rolbypassrls, rolconnlimit, rolvaliduntil, nullif(rolpassword, '********') AS rolpassword
+  FROM :roles
+), roles AS (
+  SELECT * FROM known WHERE rolname !~ '^pg_' AND rolname::text <> ALL ($2)
 ), grantees (oid, name, quoted) AS (
-  SELECT oid, rolname::text, quote_ident(rolname) FROM pg_authid WHERE rolname::text <> ALL ($2)
+  SELECT oid, rolname::text, quote_ident(rolname) FROM known WHERE rolname::text <> ALL ($2)
   UNION ALL SELECT 0, '', 'PUBLIC'
 ), databases AS (
-  SELECT *, to_jsonb(d) AS columns FROM pg_database d WHERE datname::text = ANY ($1)
+  SELECT oid, name AS datname, datdba, datacl, datconnlimit, encoding, datcollate, datctype, to_jsonb(d) AS columns
+  FROM pg_database d, LATERAL (SELECT CASE datname WHEN 'postgres' THEN coalesce($4::text::name, datname) ELSE datname END) renamed (name)
+  WHERE name::text = ANY ($1)
 ), properties (step, kind, role, object, what, value, statement, gives_power) AS (
   SELECT 1, 'role', rolname::text, '', format('role %I', rolname), '', format('CREATE ROLE %I', rolname), false
   FROM roles
@@ -39,13 +46,13 @@ WITH roles AS (
   ) a JOIN grantees g ON g.oid = a.roleid
 
   UNION ALL
-  SELECT 4, 'owner', '', datname, format('owner of database %I', datname), pg_get_userbyid(datdba),
-    format('ALTER DATABASE %I OWNER TO %I', datname, pg_get_userbyid(datdba)), false
-  FROM databases
+  SELECT 4, 'owner', '', datname, format('owner of database %I', datname), rolname,
+    format('ALTER DATABASE %I OWNER TO %I', datname, rolname), false
+  FROM databases JOIN known ON known.oid = datdba
 
   -- PUBLIC and the owner have rights by default, so what they lack is a property too.
   UNION ALL
-  SELECT 5, 'right', g.name, datname, format('%s of %s on database %I', privilege, g.quoted, datname), concat(grantable),
+  SELECT 5, CASE privilege WHEN 'CONNECT' THEN 'connect' ELSE 'right' END, g.name, datname, format('%s of %s on database %I', privilege, g.quoted, datname), concat(grantable),
     format(CASE WHEN grantable IS NULL THEN 'REVOKE %s ON DATABASE %I FROM %s' WHEN grantable THEN 'GRANT %s ON DATABASE %I TO %s WITH GRANT OPTION'
       ELSE 'GRANT %s ON DATABASE %I TO %s' END, privilege, datname, g.quoted), false
   FROM databases, grantees g, unnest(ARRAY['CONNECT', 'CREATE', 'TEMPORARY']) privilege, LATERAL (
@@ -61,7 +68,8 @@ WITH roles AS (
   WHERE a.grantee <> a.grantor GROUP BY g.name, g.quoted, parname, privilege_type
 
   UNION ALL
-  SELECT 6, 'setting', coalesce(rolname, ''), coalesce(datname, ''), format('%s SET %s', target, lower(name)), value, CASE
+  SELECT 6, CASE WHEN name ~ '_preload_libraries$' THEN 'preload' ELSE 'setting' END, coalesce(rolname, ''), coalesce(datname, ''),
+    format('%s SET %s', target, lower(name)), value, CASE
       -- A library that the image lacks would keep replicas out.
       WHEN setrole = 0 AND setdatabase = 0 AND name ~ '_preload_libraries$' THEN NULL
       -- SET would take a quoted list for one name.
@@ -69,11 +77,11 @@ WITH roles AS (
         THEN format('SELECT set_config(%2$L, %3$L, true); %1$s SET %2$I FROM CURRENT; RESET %2$I', target, name, value)
       ELSE format('%s SET %I = %L', target, name, value) END, false
   FROM pg_db_role_setting LEFT JOIN roles r ON r.oid = setrole LEFT JOIN databases d ON d.oid = setdatabase, unnest(setconfig) entry, LATERAL (
-    SELECT split_part(entry, '=', 1), substr(entry, strpos(entry, '=') + 1), CASE WHEN setrole = 0 AND setdatabase <> 0
+    SELECT split_part(entry, '=', 1), coalesce(CASE entry WHEN 'role=postgres' THEN $5 END, substr(entry, strpos(entry, '=') + 1)), CASE WHEN setrole = 0 AND setdatabase <> 0
       THEN 'ALTER DATABASE ' || quote_ident(datname)
       ELSE concat('ALTER ROLE ', coalesce(quote_ident(rolname), 'ALL'), ' IN DATABASE ' || quote_ident(datname)) END
   ) parts (name, value, target)
-  WHERE (setrole = 0 OR r.oid IS NOT NULL) AND (setdatabase = 0 OR d.oid IS NOT NULL)
+  WHERE (setrole = 0 OR r.oid IS NOT NULL) AND (setdatabase = 0 OR d.oid IS NOT NULL) AND name <> 'pgherd.former_name'
     -- suspension.sql sets this while the database is closed.
     AND (entry, datconnlimit, rolname) IS DISTINCT FROM ('role=none', 0, session_user)
 

@@ -9,9 +9,12 @@ use pgherd_core::postgres::{
 
 use super::{
     MigrationError, NEAR_BYTES, TIMEOUT,
+    access::Access,
+    follower_writes,
+    hosted::grants,
     objects::{Stage, observe_stage},
     properties::observe_major,
-    statements::{FOLLOWED, LAST_LIMIT, NAME, SLOT},
+    statements::{FOLLOWED, LAST_LIMIT, NAME, SLOT, TRUSTED},
     suspension::{Incoming, resume, suspend},
 };
 use crate::postgres::{
@@ -22,11 +25,27 @@ use crate::postgres::{
 pub(super) struct Side {
     /// In the database `postgres`.
     pub(super) admin: Session,
-    /// A session for each database, with its name.
+    /// A session for each database, with its name on this server.
     pub(super) databases: Vec<(String, Session)>,
+    /// The login is no superuser, so a connection limit would keep it out too. The databases are then closed by their grants.
+    pub(super) is_hosted: bool,
 }
 
 impl Side {
+    pub(super) async fn of_source(source: &Access, admin: Session, names: Vec<String>) -> Result<Self, SqlError> {
+        let mut databases = Vec::new();
+        for name in names {
+            let session = source.connect(&name, TIMEOUT).await?;
+            databases.push((name, session));
+        }
+        Ok(Self { admin, databases, is_hosted: source.is_hosted() })
+    }
+
+    /// The session of each database.
+    pub(super) fn sessions(&self) -> impl Iterator<Item = &Session> {
+        self.databases.iter().map(|(_, session)| session)
+    }
+
     /// The names of the databases.
     pub(super) fn names(&self) -> Vec<&str> {
         self.databases.iter().map(|(name, _)| name.as_str()).collect()
@@ -34,14 +53,19 @@ impl Side {
 
     /// Whether clients are let into all of the databases, or into none. None: into some.
     pub(super) async fn is_open(&self) -> Result<Option<bool>, SqlError> {
-        let sql = "SELECT bool_and(datconnlimit <> 0), bool_or(datconnlimit <> 0) FROM pg_database WHERE datname::text = ANY ($1)";
-        let row = one(&self.admin, sql, &[&self.names()]).await?;
+        let is_open = if self.is_hosted { grants::IS_OPEN } else { "datconnlimit <> 0" };
+        let sql =
+            format!("SELECT bool_and({is_open}), bool_or({is_open}) FROM pg_database WHERE datname::text = ANY ($1)");
+        let row = one(&self.admin, &sql, &[&self.names()]).await?;
         let (all, some): (bool, bool) = (row.get(0), row.get(1));
         Ok((all == some).then_some(all))
     }
 
-    /// Lets nobody in but superusers, in all databases or in none.
+    /// Lets nobody in but superusers and the migration's login, in all databases or in none.
     pub(super) async fn close(&self) -> Result<(), SqlError> {
+        if self.is_hosted {
+            return grants::close(self).await;
+        }
         let limits = self.databases.iter().map(|(name, _)| (name.as_str(), 0));
         self.admin.execute(&render_limits(limits)).await
     }
@@ -58,6 +82,7 @@ impl Side {
     pub(super) async fn resume(&self) -> Result<(), SqlError> {
         for (_, session) in &self.databases {
             resume(session).await?;
+            follower_writes::forget(session).await?;
         }
         Ok(())
     }
@@ -65,6 +90,9 @@ impl Side {
     /// Lets clients in, as many as the last mark says.
     pub(super) async fn open(&self) -> Result<(), SqlError> {
         self.resume().await?;
+        if self.is_hosted {
+            return grants::open(self).await;
+        }
         let mut limits = Vec::new();
         for (name, session) in &self.databases {
             limits.push((name.as_str(), last_limit(session).await?));
@@ -80,6 +108,12 @@ impl Side {
             }
         }
         Ok(true)
+    }
+
+    /// Whether it keeps its changes for the other server, in every database.
+    pub(super) async fn has_slots(&self) -> Result<bool, SqlError> {
+        let slots: i64 = one(&self.admin, FOLLOWED, &[]).await?.get(0);
+        Ok(usize::try_from(slots).is_ok_and(|slots| slots >= self.databases.len()))
     }
 
     /// Why the other server can't take over at the moment, though it follows this one.
@@ -135,8 +169,8 @@ pub(super) async fn one(
 pub(super) async fn has_subscription(session: &Session) -> Result<bool, SqlError> {
     let sql = "SELECT EXISTS (SELECT FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid \
                WHERE s.subname = 'pgherd_migration' AND d.datname = current_database() \
-               AND s.subowner IN (SELECT oid FROM pg_roles WHERE rolsuper))";
-    Ok(one(session, sql, &[]).await?.get(0))
+               AND s.subowner IN :trusted)";
+    Ok(one(session, &sql.replace(":trusted", TRUSTED), &[]).await?.get(0))
 }
 
 /// Has the follower take what the leader publishes, by the leader's slot. With `copies` that begins with all rows there are.
@@ -160,8 +194,16 @@ pub(super) async fn subscribe(
         quote_literal(&slot),
         if outlives_failover { ", failover = true" } else { "" }
     );
-    // `conninfo` may hold a password.
-    Ok(follower.execute_hidden(&statement).await?)
+    Ok(execute_with_password(follower, &statement).await?)
+}
+
+/// Keeps the statements out of the server's log, where the login may do that.
+pub(super) async fn execute_with_password(session: &Session, statements: &str) -> Result<(), SqlError> {
+    if one(session, "SELECT current_setting('is_superuser')::bool", &[]).await?.get(0) {
+        session.execute_hidden(statements).await
+    } else {
+        session.execute(statements).await
+    }
 }
 
 /// From PostgreSQL 17 on a slot can outlive a failover of its server.

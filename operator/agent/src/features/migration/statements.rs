@@ -3,22 +3,40 @@
 /// The schema, the publication and the subscription, in every database that moves; event triggers and slots begin with it.
 pub(super) const NAME: &str = "pgherd_migration";
 
-/// Databases that can move.
-pub(super) const DATABASES: &str = "SELECT datname::text FROM pg_database WHERE datallowconn AND datconnlimit <> -2 \
-    AND NOT datistemplate AND datname <> 'postgres' ORDER BY 1";
+/// The databases that admit sessions, and whether each one belongs to a superuser while the session's role is none.
+pub(super) const DATABASES: &str = "SELECT datname::text, rolsuper AND NOT pg_has_role(datdba, 'USAGE') \
+    FROM pg_database JOIN pg_roles r ON r.oid = datdba WHERE datallowconn AND datconnlimit <> -2 AND NOT datistemplate ORDER BY 1";
+
+/// Each session of a migration has these two settings, as JSON lists of names. So every query can leave out what the user has named.
+pub(super) const LEFT_OUT_SCHEMAS: &str = "pgherd.left_out_schemas";
+pub(super) const LEFT_OUT_EXTENSIONS: &str = "pgherd.left_out_extensions";
+/// Followed by the name of a schema, this is the condition that it is left out.
+pub(super) const IS_LEFT_OUT: &str = "current_setting('pgherd.left_out_schemas')::jsonb ?";
+/// The condition that the extension with the columns `name` and `schema` is left out.
+pub(super) const IS_EXTENSION_LEFT_OUT: &str = "(current_setting('pgherd.left_out_extensions')::jsonb ? name \
+    OR current_setting('pgherd.left_out_schemas')::jsonb ? schema)";
+
+/// The roles whose objects count as those of a migration.
+pub(super) const TRUSTED: &str = "(SELECT oid FROM pg_roles WHERE rolsuper OR rolname = session_user)";
 
 /// Tables whose rows move. Those of extensions come with the extension.
 pub(super) const TABLES: &str = "FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
     WHERE c.relkind = 'r' AND c.relpersistence = 'p' AND n.nspname !~ '^pg_' AND n.nspname NOT IN ('information_schema', 'pgherd_migration') \
+    AND NOT current_setting('pgherd.left_out_schemas')::jsonb ? n.nspname::text \
     AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = c.oid AND d.deptype = 'e')";
 
 /// How many connections a database takes, as its last mark says.
 pub(super) const LAST_LIMIT: &str =
     "coalesce((SELECT connection_limit FROM pgherd_migration.mark ORDER BY id DESC LIMIT 1), -1)";
 
-/// Makes the question for all sequences of a database.
+/// Makes the question for all sequences of a database. That of an extension is skipped if it stays behind, or if the login can't read it.
 pub(super) const ALL_SEQUENCES: &str = "SELECT string_agg(format('SELECT format(''SELECT setval(%%L, %%s, %%L)'', %L, last_value, is_called) FROM %I.%I', \
-    format('%I.%I', schemaname, sequencename), schemaname, sequencename), ' UNION ALL ') FROM pg_sequences";
+      format('%I.%I', nspname, relname), nspname, relname), ' UNION ALL ') \
+    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+    WHERE relkind = 'S' AND relpersistence <> 't' AND NOT current_setting('pgherd.left_out_schemas')::jsonb ? nspname::text \
+    AND NOT EXISTS (SELECT FROM pg_depend d JOIN pg_extension e ON e.oid = refobjid \
+      WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e' AND (current_setting('pgherd.left_out_extensions')::jsonb ? extname::text \
+        OR NOT (has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(n.oid, 'USAGE'))))";
 
 /// A server's slot for the database of the session: slots have names that hold for all databases.
 pub(super) const SLOT: &str = "SELECT 'pgherd_migration_' || oid FROM pg_database WHERE datname = current_database()";
@@ -30,7 +48,7 @@ pub(super) const FOLLOWED: &str = "SELECT count(*), count(*) FILTER (WHERE activ
 
 /// Ends the sessions of all clients in these databases; how many there were.
 pub(super) const END_CLIENTS: &str = "SELECT count(pg_terminate_backend(a.pid)) FROM pg_stat_activity a JOIN pg_roles r ON r.oid = a.usesysid \
-    WHERE a.backend_type = 'client backend' AND a.datname::text = ANY ($1) AND NOT r.rolsuper";
+    WHERE a.backend_type = 'client backend' AND a.datname::text = ANY ($1) AND NOT r.rolsuper AND r.rolname <> session_user";
 
 /// Transactions that have written, in all databases: ID, whether it is prepared, and words for it.
 pub(super) const WRITERS: &str = "SELECT backend_xid::text, false, format('the transaction of process %s in the database %I', pid, coalesce(datname, '')) \

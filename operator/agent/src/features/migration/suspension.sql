@@ -5,6 +5,7 @@
 SELECT format('ALTER TABLE %s %s TRIGGER %I', c.oid::regclass, CASE tgenabled WHEN 'A' THEN 'ENABLE' ELSE 'DISABLE' END, tgname),
   format('ALTER TABLE %s ENABLE %s TRIGGER %I', c.oid::regclass, CASE tgenabled WHEN 'A' THEN 'ALWAYS' ELSE 'REPLICA' END, tgname), NULL, NULL
 FROM pg_trigger JOIN pg_class c ON c.oid = tgrelid WHERE tgenabled IN ('A', 'R') AND relkind = 'r' AND relpersistence = 'p'
+  AND pg_has_role(relowner, 'USAGE')
 
 -- Old rows may break a check that is not valid. A changed row meets the checks of its table, but it can keep an old value of a domain.
 UNION ALL
@@ -17,6 +18,8 @@ FROM pg_constraint k, LATERAL (
   UNION ALL SELECT 'DOMAIN', oid::regtype::text, typowner FROM pg_type WHERE oid = contypid
 ) parent (kind, name, owner)
 WHERE contype IN ('c', 'n') AND NOT convalidated AND coninhcount = 0
+  -- Only a superuser can restore an expression with its owner's rights.
+  AND current_setting('is_superuser')::bool
 
 -- PostgreSQL applies rows with an empty search_path, on which the function of a check or an index may not find what it calls.
 UNION ALL
@@ -28,7 +31,7 @@ FROM pg_proc p JOIN pg_language l ON l.oid = prolang JOIN pg_roles r ON r.oid = 
   WHERE setting ~ '^search_path=' AND setrole IN (0, proowner) AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
   ORDER BY setrole DESC, setdatabase DESC LIMIT 1
 ) usual (path) ON true
-WHERE p.oid >= 16384 AND lanname NOT IN ('c', 'internal') AND NOT pg_is_other_temp_schema(pronamespace)
+WHERE p.oid >= 16384 AND lanname NOT IN ('c', 'internal') AND NOT pg_is_other_temp_schema(pronamespace) AND pg_has_role(proowner, 'USAGE')
   AND NOT EXISTS (SELECT FROM unnest(proconfig) setting WHERE setting ~ '^search_path=')
   AND p.oid IN (
     SELECT refobjid FROM pg_depend WHERE refclassid = p.tableoid AND (

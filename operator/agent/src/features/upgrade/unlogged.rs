@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use pgherd_core::moving::facts::UNLOGGED;
+
 use crate::{
     base::layout::Layout,
     postgres::{
@@ -12,16 +14,16 @@ use crate::{
 };
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-const UNLOGGED: &str = "SELECT format('%I.%s', current_database(), oid::regclass) FROM pg_class \
-    WHERE relpersistence = 'u' AND relkind IN ('r', 'S') ORDER BY relkind = 'S', 1";
 /// So many are named.
 const NAMED: usize = 5;
 
 /// None if the server has none.
 pub(super) async fn describe_unlogged(layout: &Layout) -> Result<Option<String>, SqlError> {
+    let query =
+        format!("SELECT format('%I.%s', current_database(), name) FROM ({UNLOGGED}) it ORDER BY is_sequence, 1");
     let mut names: Vec<String> = Vec::new();
     for database in list_databases(&Session::connect_own(layout, "postgres", TIMEOUT).await?).await? {
-        let rows = Session::connect_own(layout, &database, TIMEOUT).await?.query(UNLOGGED, &[]).await?;
+        let rows = Session::connect_own(layout, &database, TIMEOUT).await?.query(&query, &[]).await?;
         names.extend(rows.iter().map(|row| row.get::<_, String>(0)));
     }
     if names.len() > NAMED {

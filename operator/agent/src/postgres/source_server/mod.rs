@@ -1,22 +1,19 @@
 //! The running server that a standby follows. The agent reaches it only by the replication protocol, so its login needs no database.
 
 mod error;
+mod former;
 pub(crate) mod primary;
+pub(crate) mod sessions;
 
-use std::{
-    fs, io,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{fs, io, path::Path, time::Duration};
 
 use futures::future::join_all;
-use pgherd_backup::replication::{
-    ConnectOptions, ReplicationClient, ReplicationError, SystemIdentity, tls::ServerCheck,
-};
+use pgherd_backup::replication::{ConnectOptions, ReplicationClient, ReplicationError, SystemIdentity};
 use pgherd_core::{
     agent_api::{ServerAccess, SourceServerConfig},
     cluster::standby::shutdown_proof::HostState,
-    postgres::{quote::render_conninfo, session_settings::render_options},
+    moving::ssl_mode::SslMode,
+    postgres::session_settings::render_options,
     text_file,
 };
 use tokio::time::timeout;
@@ -42,7 +39,7 @@ pub(crate) const RECEIVER_TIMEOUT: &str = "15s";
 pub(crate) struct SourceServer {
     access: ServerAccess,
     hosts: Vec<ConnectOptions>,
-    passfile: PathBuf,
+    remote: Remote,
 }
 
 /// A host that has admitted the login.
@@ -58,18 +55,20 @@ impl SourceServer {
         let uri = read_key(secret, "uri")?
             .ok_or_else(|| SourceError::Secret("it does not exist, or lacks the key uri".to_owned()))?;
         let access = ServerAccess { uri, ca: read_key(secret, "ca.crt")? };
-        let remote = Remote::new(
-            &access,
-            &folder,
-            parse_check(&access.uri).map_err(|why| SourceError::Secret(why.to_owned()))?,
-        )?;
+        Self::of_access(access, &folder, &slot_name(pod))
+    }
+
+    /// Keeps the secrets in `folder`. Its sessions have `name` as their `application_name`.
+    pub(crate) fn of_access(access: ServerAccess, folder: &Path, name: &str) -> Result<Self, SourceError> {
+        let remote =
+            Remote::new(&access, folder, parse_check(&access.uri).map_err(|why| SourceError::Secret(why.to_owned()))?)?;
         if remote.config.get_target_session_attrs() == TargetSessionAttrs::ReadOnly {
             return Err(SourceError::Secret(
                 "a standby follows only a primary, so remove target_session_attrs from uri".to_owned(),
             ));
         }
         let password = String::from_utf8_lossy(remote.config.get_password().unwrap_or_default());
-        let password_file = Some(keep_secret(&folder, "password", &password)?);
+        let password_file = Some(keep_secret(folder, "password", &password)?);
         let hosts = remote.list_hosts().into_iter().map(|(host, port)| ConnectOptions {
             server_name: host.clone(),
             host,
@@ -78,11 +77,11 @@ impl SourceServer {
             database: None,
             tls: remote.tls.clone(),
             password_file: password_file.clone(),
-            application_name: slot_name(pod),
+            application_name: name.to_owned(),
             connect_timeout: CONNECT_TIMEOUT,
             silence_timeout: Some(SILENCE_TIMEOUT),
         });
-        Ok(Self { hosts: hosts.collect(), access, passfile: remote.passfile })
+        Ok(Self { hosts: hosts.collect(), access, remote })
     }
 
     /// A session with the primary. Of two primaries, the one that was promoted later counts.
@@ -129,25 +128,13 @@ impl SourceServer {
 
     /// `primary_conninfo`. It names only the host that the agent has checked.
     pub(crate) fn render_conninfo(&self, host: &ConnectOptions) -> String {
-        let (port, passfile) = (host.port.to_string(), self.passfile.to_string_lossy());
         let options = render_options(&[("wal_sender_timeout", RECEIVER_TIMEOUT)]);
-        let ca = host.tls.as_ref().map(|tls| tls.ca_file.to_string_lossy()).unwrap_or_default();
-        let mut pairs = vec![
-            ("host", host.host.as_str()),
-            ("port", &port),
-            ("user", &host.user),
-            ("passfile", &passfile),
-            ("application_name", &host.application_name),
+        let more = [
+            ("application_name", host.application_name.as_str()),
             ("target_session_attrs", "primary"),
             ("options", &options),
         ];
-        match host.tls.as_ref().map(|tls| tls.check) {
-            None => pairs.push(("sslmode", "disable")),
-            Some(ServerCheck::Name) => pairs.extend([("sslmode", "verify-full"), ("sslrootcert", &ca)]),
-            Some(ServerCheck::Authority) => pairs.extend([("sslmode", "verify-ca"), ("sslrootcert", &ca)]),
-            Some(ServerCheck::Binding) => pairs.extend([("sslmode", "require"), ("channel_binding", "require")]),
-        }
-        render_conninfo(&pairs)
+        self.remote.render_conninfo(&[(host.host.clone(), host.port)], &more)
     }
 }
 
@@ -172,7 +159,7 @@ fn read_key(secret: &Path, key: &str) -> Result<Option<String>, SourceError> {
 }
 
 /// The errors quote nothing, because any part of a malformed URI may be the password.
-fn parse_check(uri: &str) -> Result<Option<ServerCheck>, &'static str> {
+fn parse_check(uri: &str) -> Result<SslMode, &'static str> {
     let (rest, of_tls) = split_tls(uri);
     if !["postgresql://", "postgres://"].iter().any(|scheme| rest.starts_with(scheme)) || uri.matches('@').count() != 1
     {
@@ -181,16 +168,12 @@ fn parse_check(uri: &str) -> Result<Option<ServerCheck>, &'static str> {
     let parameters =
         rest.split_once('@').and_then(|(_, address)| address.split_once('?')).map(|(_, parameters)| parameters);
     let has_others = parameters.is_some_and(|all| all.split('&').any(|one| !one.starts_with("target_session_attrs=")));
-    match of_tls.as_slice() {
-        _ if has_others => Err("uri must have no parameter besides sslmode"),
-        [] | ["sslmode=verify-full"] => Ok(Some(ServerCheck::Name)),
-        ["sslmode=verify-ca"] => Ok(Some(ServerCheck::Authority)),
-        ["sslmode=require"] => Ok(Some(ServerCheck::Binding)),
-        ["sslmode=disable"] => Ok(None),
-        _ => Err(
-            "uri may only have sslmode=verify-full, verify-ca, require or disable. Put the server's CA into the key ca.crt",
-        ),
+    if has_others {
+        return Err("uri must have no parameter besides sslmode");
     }
+    SslMode::parse(&of_tls).ok_or(
+        "uri may only have sslmode=verify-full, verify-ca, require or disable. Put the server's CA into the key ca.crt",
+    )
 }
 
 #[cfg(test)]
@@ -199,8 +182,11 @@ mod tests {
 
     #[test]
     fn no_part_of_the_uri_is_silently_ignored() {
-        assert_eq!(parse_check("postgres://u:p?@a,b/db\r\n"), Ok(Some(ServerCheck::Name)));
-        assert_eq!(parse_check("postgresql://u:p?@a?target_session_attrs=read-write&sslmode=disable\n"), Ok(None));
+        assert_eq!(parse_check("postgres://u:p?@a,b/db\r\n"), Ok(SslMode::VerifyFull));
+        assert_eq!(
+            parse_check("postgresql://u:p?@a?target_session_attrs=read-write&sslmode=disable\n"),
+            Ok(SslMode::Disable)
+        );
         for end in ["@a", "?sslmode=prefer", "?sslmode=verify-ca&sslcert=c", "?application_name=x"] {
             assert!(parse_check(&format!("postgresql://u:p@a{end}")).is_err(), "{end}");
         }

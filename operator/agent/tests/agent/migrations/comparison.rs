@@ -1,6 +1,6 @@
 //! The comparison finds real differences, and no others, while clients write.
 
-use pgherd_agent::features::migration::compare::compare;
+use pgherd_agent::features::migration::compare::{compare, compare_schemas};
 use pgherd_core::postgres::comparison::{ComparisonLine, Verdict};
 
 use super::*;
@@ -11,12 +11,53 @@ pub(super) async fn list_tables(own: &Server, verdicts: &[Verdict]) -> Vec<Strin
     let note = |line| {
         if let ComparisonLine::Table(table) = line {
             println!("{table:?}");
-            tables.extend(verdicts.contains(&table.result).then_some(table.table));
+            // Before version 16, PostgreSQL applies rows as the superuser, which the fixture records on the follower alone.
+            let is_expected = table.table == "audit.superuser_runs" && pgherd_test_kit::postgres::major_version() < 16;
+            tables.extend((verdicts.contains(&table.result) && !is_expected).then_some(table.table));
         }
         Ok(())
     };
     compare(&own.instance.agent.layout, note).await.unwrap();
     tables
+}
+
+/// The objects that differ, and the databases that stay behind.
+pub(super) async fn list_objects(own: &Server) -> Vec<String> {
+    let mut found = Vec::new();
+    let note = |line| {
+        if let ComparisonLine::Schema { differences: names, .. } | ComparisonLine::LeftBehind { databases: names } =
+            line
+        {
+            found.extend(names);
+        }
+        Ok(())
+    };
+    compare_schemas(&own.instance.agent.layout, note).await.unwrap();
+    found
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn schemas_and_grants_are_compared_apart_from_their_spelling() {
+    let (source, own) = tokio::join!(Server::start(), Server::start());
+    let schema = "CREATE ROLE web; SET ROLE app; CREATE TABLE t (id serial PRIMARY KEY, mail text NOT NULL, \
+        state varchar CHECK (state IN ('a', 'b') AND id BETWEEN 1 AND 9), price int DEFAULT 1); CREATE TABLE u (id int PRIMARY KEY); \
+        CREATE INDEX by_mail ON t (mail) WHERE state IN ('a', 'b'); CREATE VIEW v AS SELECT id FROM t WHERE state IN ('a', 'c'); \
+        CREATE FUNCTION f() RETURNS int RETURN 1";
+    source.instance.psql("app", schema).await;
+    assert_eq!(reach(&own, &source, MigrationGoal::Source, MigrationPhase::Following).await, [""; 0]);
+    assert_eq!(list_objects(&own).await, [""; 0]);
+    let changes = "SET pgherd.migration_guard = off; GRANT SELECT ON t TO web; DROP INDEX by_mail; ALTER TABLE t ALTER mail DROP NOT NULL; \
+        CREATE OR REPLACE FUNCTION f() RETURNS int RETURN 2";
+    assert_eq!(own.try_as_client(changes), "");
+    let expected = [
+        "function public.f() (different)",
+        "grants on public.t (different)",
+        "index by_mail on public.t (only on the source)",
+        "table public.t (different)",
+    ];
+    assert_eq!(list_objects(&own).await, expected);
+    await_differences(&own, &request(&own, &source, MigrationGoal::Source), &expected[1..]).await;
+    tokio::join!(source.instance.terminate(), own.instance.terminate());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,8 +1,8 @@
 //! The superuser of a migration: its password is in no log, and it can be dropped at any time.
 
-use pgherd_agent::api::roles::apply_roles;
+use pgherd_agent::{api::roles::apply_roles, features::migration::migrate};
 use pgherd_core::{
-    agent_api::{MigrationGoal, MigrationPhase},
+    agent_api::{MigrationGoal, MigrationPhase, MigrationRequest},
     postgres::roles::RolesRequest,
 };
 use pgherd_test_kit::again;
@@ -50,4 +50,27 @@ async fn the_password_is_in_no_log_and_dropping_the_role_loses_nothing() {
     drop_login(&own).await;
     source.instance.terminate().await;
     own.instance.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_source_that_is_reached_by_its_address_needs_another_sslmode() {
+    let (source, own) = tokio::join!(Server::start(), Server::start());
+    let by_address = |mode: &str, allows_verify_ca| {
+        let mut request = request(&own, &source, MigrationGoal::Source);
+        request.source.uri = format!("{}?sslmode={mode}", request.source.uri.replace("localhost", "127.0.0.9"));
+        request.source.ca = request.source.ca.filter(|_| mode != "require");
+        MigrationRequest { allows_verify_ca, ..request }
+    };
+    // The second one is a migration that 0.10.0 has begun.
+    for refused in [by_address("verify-full", true), by_address("verify-ca", false)] {
+        let error = migrate(&own.instance.agent, refused).await.unwrap_err();
+        assert!(format!("{error:?}").contains("NotValidForName"), "{error:?}");
+    }
+    for mode in ["verify-ca", "require"] {
+        repeat(&own, &by_address(mode, true), |report| {
+            report.phase == MigrationPhase::Following && report.message.is_none()
+        })
+        .await;
+    }
+    tokio::join!(source.instance.terminate(), own.instance.terminate());
 }

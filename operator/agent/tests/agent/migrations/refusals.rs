@@ -18,24 +18,38 @@ async fn all_obstacles_are_named_at_once_before_the_source_changes() {
         .instance
         .psql("app", "CREATE ROLE master LOGIN REPLICATION CREATEROLE PASSWORD 'secret' IN ROLE app, shop")
         .await;
-    let mut parts = vec!["public.event_of_2015", "public.without_columns", "schema pgherd_migration"];
+    source.instance.psql("app", "CREATE TABLE mail (address text NOT NULL UNIQUE, doc json)").await;
+    let mut parts = vec![
+        "public.event_of_2015",
+        "ALTER TABLE public.without_columns REPLICA IDENTITY FULL;",
+        "ALTER TABLE public.mail REPLICA IDENTITY USING INDEX mail_address_key;",
+        "schema pgherd_migration",
+    ];
     parts.extend((pgherd_test_kit::postgres::major_version() >= 16).then_some("sales.tenant_note"));
     let mut request = request(&own, &source, MigrationGoal::Source);
     refuse(&own, request.clone(), &parts).await;
     request.source.uri = request.source.uri.replace("pgherd_migration", "master");
-    parts.push("master is no superuser");
+    parts.extend(["GRANT pg_monitor TO master;", "GRANT pg_signal_backend TO master;"]);
     refuse(&own, request, &parts).await;
     assert_eq!((source.instance.psql("app", INSTALLED).await, own.limit().await), (String::new(), "-1".into()));
     tokio::join!(source.instance.terminate(), own.instance.terminate());
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_schema_that_fails_to_load_leaves_no_guard_and_no_closed_database() {
+async fn a_schema_that_fails_to_load_never_changes_the_source_and_the_migration_rests() {
     let (source, own) = tokio::join!(Server::start(), Server::start());
     for server in [&source, &own] {
         server.instance.psql("app", "CREATE TYPE mood AS ENUM ()").await;
     }
-    refuse(&own, request(&own, &source, MigrationGoal::Source), &["type \"mood\" already exists"]).await;
+    let attempt = async |lock: &str| {
+        source.app.execute(&format!("BEGIN; LOCK {lock}")).await.unwrap();
+        let refusal = refuse(&own, request(&own, &source, MigrationGoal::Source), &["type \"mood\" already exists"]);
+        tokio::time::timeout(TIMEOUT, refusal).await.expect("the attempt has waited for the lock");
+        source.app.execute("ROLLBACK").await.unwrap();
+    };
+    // Any change of the source would wait for the first lock, and a second dump would wait for the second one.
+    attempt("pg_publication, pg_event_trigger IN SHARE MODE").await;
+    attempt("pg_enum").await;
     assert_eq!(source.instance.psql("app", INSTALLED).await, "");
     reach(&own, &source, MigrationGoal::Apart, MigrationPhase::Cancelled).await;
     assert_eq!((own.instance.psql("app", INSTALLED).await, own.limit().await), (String::new(), "-1".into()));
@@ -66,5 +80,19 @@ async fn a_table_that_fails_is_named_and_can_be_corrected_or_given_up() {
     repeat(&own, &request, |report| !names(report, "one") && names(report, "two")).await;
     reach(&own, &source, MigrationGoal::Apart, MigrationPhase::Cancelled).await;
     assert_eq!(source.instance.psql("app", INSTALLED).await, "");
+    tokio::join!(source.instance.terminate(), own.instance.terminate());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refusal_ends_as_soon_as_its_obstacle_is_gone() {
+    let (source, own) = tokio::join!(Server::start(), Server::start());
+    source.app.execute("CREATE TABLE public.things (name text)").await.unwrap();
+    let again = MigrationRequest { was_refused: true, ..request(&own, &source, MigrationGoal::Source) };
+    refuse(&own, again.clone(), &["public.things"]).await;
+    source.app.execute("ALTER TABLE public.things REPLICA IDENTITY FULL").await.unwrap();
+    let answer = migrate(&own.instance.agent, again).await.unwrap_err();
+    assert!(!answer.needs_user(), "{answer}");
+    assert_eq!(source.instance.psql("app", INSTALLED).await, "", "the answer comes before the long work");
+    reach(&own, &source, MigrationGoal::Source, MigrationPhase::Following).await;
     tokio::join!(source.instance.terminate(), own.instance.terminate());
 }

@@ -6,7 +6,7 @@ use pgherd_test_kit::realistic::{self, Contents};
 use super::*;
 
 /// What the refusal of the fixture asks for.
-const REMEDIES: &str = r#"ALTER SCHEMA pgherd_migration RENAME TO lookalike; DROP PUBLICATION pgherd_migration;
+pub(super) const REMEDIES: &str = r#"ALTER SCHEMA pgherd_migration RENAME TO lookalike; DROP PUBLICATION pgherd_migration;
     ALTER TABLE event ADD id serial PRIMARY KEY, REPLICA IDENTITY DEFAULT; ALTER TABLE event_of_2015 ADD PRIMARY KEY (id);
     ALTER TABLE "Room; ""booking""" REPLICA IDENTITY FULL; ALTER TABLE without_columns REPLICA IDENTITY FULL; ALTER ROLE shop BYPASSRLS"#;
 
@@ -34,6 +34,10 @@ async fn move_twice(source: &Server, own: &Server, database: &str, write: &str) 
         reach(own, source, goal, phase).await;
     }
     assert_eq!(comparison::list_tables(own, &[Verdict::Differs, Verdict::Changing, Verdict::Unchecked]).await, [""; 0]);
+    let mut objects = comparison::list_objects(own).await;
+    // The differences have named that database beforehand.
+    objects.retain(|name| name != "postgres" || !named.contains("databases stay behind"));
+    assert_eq!(objects, [""; 0]);
     reach(own, source, MigrationGoal::Apart, MigrationPhase::Completed).await;
     named
 }
@@ -85,8 +89,17 @@ async fn the_realistic_fixture_differs_only_in_what_was_named_beforehand() {
     source.instance.psql("shop", REMEDIES).await;
     let write = "SET ROLE shop; INSERT INTO payment VALUES (:n, 1, 1); INSERT INTO subscriber VALUES (:n || '@a'); \
         INSERT INTO product (price, weight) VALUES (:n, 1 / 3.0); UPDATE tenant_note SET note = :n";
+    reach(&own, &source, MigrationGoal::Source, MigrationPhase::Following).await;
+    realistic::deploy(&source.instance.clients()).await.unwrap();
+    let changed = [
+        "index by_price on sales.product (only on the source)",
+        "index product_watched_idx on sales.product (only here)",
+    ];
+    await_differences(&own, &request(&own, &source, MigrationGoal::Source), &changed).await;
+    let same = "SET pgherd.migration_guard = off; SET ROLE shop; DROP INDEX product_watched_idx; CREATE UNIQUE INDEX by_price ON product (price, id)";
+    own.instance.psql("shop", same).await;
     let named = move_twice(&source, &own, "shop", write).await;
-    for part in ["large objects", "publication warehouse", "sales.daily"] {
+    for part in ["large objects", "publication warehouse", "sales.daily", "rename.postgresDatabase): postgres"] {
         assert!(named.contains(part), "{part} is not in {named}");
     }
     for server in [&source, &own] {
@@ -96,6 +109,7 @@ async fn the_realistic_fixture_differs_only_in_what_was_named_beforehand() {
     }
     let mut differences = compare(&source, &own).await;
     differences.retain(|text| !["large object", "PUBLICATION warehouse"].iter().any(|part| text.contains(part)));
+    differences.retain(|text| !text.contains("superuser_runs has") || pgherd_test_kit::postgres::major_version() >= 16);
     assert_eq!(differences, [""; 0]);
     tokio::join!(source.instance.terminate(), own.instance.terminate());
 }

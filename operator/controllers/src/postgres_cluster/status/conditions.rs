@@ -9,9 +9,11 @@ mod collations;
 mod current;
 mod damage;
 mod foreign_voters;
+mod former_server;
 mod kept_backups;
 mod lost_commits;
 mod memory;
+mod outside_replica;
 mod parameters;
 mod pooler;
 mod primary;
@@ -27,6 +29,7 @@ mod spec_followed;
 mod stalled;
 mod standby;
 mod volumes;
+mod waits;
 
 use std::time::Duration;
 
@@ -148,7 +151,9 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(standby::ready_to_take_over(input).filter(|_| is_following));
     all.extend(list_warnings(input, members));
     all.extend(pooler);
-    all.extend(pools_have_room(input));
+    let locks = waits::locks_granted(input);
+    let pools = pools_have_room(input, locks.is_some());
+    all.extend([locks, waits::cpu_sufficient(input), pools].into_iter().flatten());
     all.extend(pooler_secure(input));
     all.extend(roles);
     all.extend(scripts);
@@ -164,7 +169,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
 /// Conditions that have no part in `Ready`, and that a healthy cluster does not have.
 fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iterator<Item = Draft> {
     let warnings = [
-        revival::sole_writer(input),
+        revival::sole_writer(input).or_else(|| former_server::former_server_writes(input)),
         lost_commits::history_complete(input),
         data_intact(input, members),
         changes_proceed(input),
@@ -174,6 +179,8 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         cleanup::cleanup_proceeds(input),
         memory::memory_sufficient(input),
         foreign_voters::voters_genuine(input),
+        standby::clients_admitted(input),
+        outside_replica::outside_replica_current(input),
         slots_survive(input),
         kept_backups::backups_kept(input),
         collations_current(input),

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use pgherd_crds::{
     PostgresClusterStatus, Reason,
     v1alpha1::{
-        conditions::{BACKUP_HEALTHY, BACKUPS_KEPT, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY, STANDBY},
+        conditions::{BACKUP_HEALTHY, BACKUPS_KEPT, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY, STANDBY, WAITS},
         postgres_cluster::StandbyPhase,
     },
 };
@@ -44,6 +44,7 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         primary_available: (!is_standby).then(|| is(PRIMARY_AVAILABLE)),
         standby_following: is_standby.then(|| is(STANDBY)),
         standby_reached_at: reached_at.filter(|_| is_standby).map(Timestamp::as_second),
+        migration_source_wal_bytes: status.migration.as_ref().and_then(|migration| migration.source_wal_bytes),
         failover_blocked: is(FAILOVER_BLOCKED),
         synchronous_replicas: status.synchronous.as_ref().map_or(0, |now| now.effective),
         cancelled_waits: primary.map_or(0, |primary| primary.cancelled_waits),
@@ -51,6 +52,7 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         without_backup_since: cluster.store.as_ref().filter(|_| !is_standby).and_then(|_| without_backup_since(status)),
         loss_seen_at: loss.map(|_| input.now.wall.as_second()),
         attention: status.attention.iter().flat_map(|words| words.split(',')).map(str::to_owned).collect(),
+        waits: WAITS.iter().filter_map(|type_| Some(status.condition(type_)?.reason.clone())).collect(),
         archive_lag_bytes: primary.and_then(|primary| archive_lag(&primary.archive, primary.received_lsn)),
         mirror_deadline: input.mirror.filter(|_| !is_standby).and_then(find_deadline).map(Timestamp::as_second),
         certificate_ends: certificates

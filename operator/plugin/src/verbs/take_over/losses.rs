@@ -1,5 +1,6 @@
 //! What a planned move loses although it keeps every commit, because WAL does not carry it.
 
+use pgherd_core::moving::facts::{SUBSCRIPTIONS, UNLOGGED};
 use serde_json::Value;
 
 use crate::{
@@ -19,16 +20,16 @@ const NAMED: usize = 10;
 const OF_SERVER: &str = "SELECT json_build_object(
     'databases', ARRAY(SELECT datname FROM pg_database WHERE datallowconn AND datconnlimit <> -2 ORDER BY 1),
     'slots', ARRAY(SELECT slot_name FROM pg_replication_slots WHERE NOT temporary AND NOT starts_with(slot_name, 'pgherd_') ORDER BY 1),
-    'subscriptions', ARRAY(SELECT subname FROM pg_subscription WHERE subenabled ORDER BY 1))";
+    'subscriptions', ARRAY(SELECT name FROM (:subscriptions) it WHERE is_enabled ORDER BY 1))";
 const OF_DATABASE: &str = "SELECT json_build_object('unlogged', ARRAY(
-    SELECT format('%I.%s', current_database(), oid::regclass) FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r' ORDER BY 1))";
+    SELECT format('%I.%s', current_database(), name) FROM (:unlogged) it ORDER BY is_sequence, 1))";
 
 /// One sentence for each kind of loss that the source has.
 pub(super) async fn observe_losses(primary: Instance<'_>) -> Result<Vec<String>> {
-    let server = primary.query("postgres", OF_SERVER, &[]).await?;
+    let server = primary.query("postgres", &OF_SERVER.replace(":subscriptions", SUBSCRIPTIONS), &[]).await?;
     let (mut unlogged, mut unread) = (Vec::new(), Vec::new());
     for database in server.items("databases").iter().filter_map(Value::as_str) {
-        match primary.query(database, OF_DATABASE, &[]).await {
+        match primary.query(database, &OF_DATABASE.replace(":unlogged", UNLOGGED), &[]).await {
             Ok(found) => unlogged.extend_from_slice(found.items("unlogged")),
             // A database that nobody can open must not prevent the move of all others.
             Err(error) => {

@@ -1,4 +1,4 @@
-//! `pgherd compare-migration`: compares the tables of both servers while clients write. It only reads.
+//! `pgherd compare-migration`: compares the tables and schemas of both servers while clients write. It only reads.
 
 mod table;
 
@@ -9,9 +9,12 @@ use std::{
     time::Duration,
 };
 
-use pgherd_core::postgres::{
-    comparison::{ComparedTable, ComparisonLine, Verdict},
-    session_settings::{PORTABLE_VALUES, render_statements},
+use pgherd_core::{
+    moving::definitions::describe_unequal,
+    postgres::{
+        comparison::{ComparedTable, ComparisonLine, Verdict},
+        session_settings::{PORTABLE_VALUES, render_statements},
+    },
 };
 use serde_json::json;
 
@@ -20,8 +23,11 @@ use super::{
     MigrationError,
     access::Access,
     connect_here,
-    end::find_begun,
+    definitions::{Depth, Reader},
+    end::{find_begun, list_source_names},
     failures::count_copied,
+    hosted::former_role,
+    left_behind::list_left_behind,
     side::{Side, has_subscription, list, one},
     statements::{NAME, TABLES},
 };
@@ -39,10 +45,18 @@ const SETTINGS: &str = "SET enable_sort = off; SET default_transaction_read_only
 /// Gives each owner of tables a function that runs a query with that owner's rights. Planning a query can call the functions in a
 /// table's indexes. The owner can neither call nor change the function, because it may not use the schema.
 pub(super) async fn install_readers(side: &Side) -> Result<(), SqlError> {
+    // Unless a superuser gives a function away, its new owner needs CREATE on the schema. It has that only within this transaction.
+    let (lend, take_back) = match side.is_hosted {
+        true => {
+            ("GRANT CREATE ON SCHEMA pgherd_migration TO %2$s;", "REVOKE CREATE ON SCHEMA pgherd_migration FROM %2$s;")
+        }
+        false => ("", ""),
+    };
     let missing = format!(
         "SELECT DISTINCT format('CREATE FUNCTION {NAME}.read_as_%s(query text) RETURNS SETOF int8[] SECURITY DEFINER LANGUAGE plpgsql \
-           AS $$ BEGIN RETURN QUERY EXECUTE query; END $$; REVOKE ALL ON FUNCTION {NAME}.read_as_%1$s FROM PUBLIC; \
-           ALTER FUNCTION {NAME}.read_as_%1$s OWNER TO %2$s;', c.relowner, c.relowner::regrole) \
+           AS $$ BEGIN RETURN QUERY EXECUTE query; END $$; REVOKE ALL ON FUNCTION {NAME}.read_as_%1$s FROM PUBLIC;' || \
+           CASE WHEN pg_get_userbyid(c.relowner) = session_user THEN '' \
+             ELSE '{lend} ALTER FUNCTION {NAME}.read_as_%1$s OWNER TO %2$s; {take_back}' END, c.relowner, c.relowner::regrole) \
          {TABLES} AND to_regproc('{NAME}.read_as_' || c.relowner) IS NULL"
     );
     for (_, session) in &side.databases {
@@ -55,9 +69,13 @@ pub(super) async fn install_readers(side: &Side) -> Result<(), SqlError> {
 ///
 /// # Errors
 /// If the runtime can't be started.
-pub fn run() -> io::Result<ExitCode> {
+pub fn run(with_schemas: bool) -> io::Result<ExitCode> {
     let print = |line: ComparisonLine| writeln!(io::stdout(), "{}", json!(line));
-    let Err(error) = build_runtime()?.block_on(compare(&Layout::pod(), print)) else { return Ok(ExitCode::SUCCESS) };
+    let all = async {
+        compare(&Layout::pod(), print).await?;
+        if with_schemas { compare_schemas(&Layout::pod(), print).await } else { Ok(()) }
+    };
+    let Err(error) = build_runtime()?.block_on(all) else { return Ok(ExitCode::SUCCESS) };
     writeln!(io::stderr(), "{}", describe_chain(&error)).map(|()| ExitCode::FAILURE)
 }
 
@@ -75,10 +93,16 @@ pub async fn compare(
         return Err(MigrationError::Waits("no migration has copied all of its tables yet".to_owned()));
     }
     let source = Access::recall(&layout.run.join(NAME).join("source")).await?;
-    for database in here.names() {
-        let (theirs, ours) = (source.connect(database, TIMEOUT).await?, connect_here(layout, database, TIMEOUT).await?);
+    for (database, source_name) in here.names().into_iter().zip(list_source_names(&here).await?) {
+        let (theirs, ours) =
+            (source.connect(&source_name, TIMEOUT).await?, connect_here(layout, database, TIMEOUT).await?);
         let (there, own) = (list_tables(&theirs).await?, list_tables(&ours).await?);
         let (we_follow, encoding) = (has_subscription(&ours).await?, choose_encoding([&theirs, &ours]).await?);
+        if !we_follow && !has_subscription(&theirs).await? {
+            return Err(MigrationError::Refused(
+                "the source does not follow this cluster, so their rows can't be compared".to_owned(),
+            ));
+        }
         let names: BTreeSet<&String> = there.keys().chain(own.keys()).collect();
         for (number, name) in (1..).zip(&names) {
             let (database, table) = (database.to_owned(), (*name).clone());
@@ -100,6 +124,28 @@ pub async fn compare(
         }
     }
     Ok(())
+}
+
+/// Compares the objects and grants of all databases of the migration, and names the databases that stay behind.
+///
+/// # Errors
+/// If a server fails.
+pub async fn compare_schemas(
+    layout: &Layout,
+    mut tell: impl FnMut(ComparisonLine) -> io::Result<()>,
+) -> Result<(), MigrationError> {
+    let (here, source) = (find_begun(layout).await?, Access::recall(&layout.run.join(NAME).join("source")).await?);
+    let (admin, source_names) = (source.connect_admin(TIMEOUT).await?, list_source_names(&here).await?);
+    let former_role = former_role::find(&source, [&admin, &here.admin]).await?;
+    let reader = Reader::new([&admin, &here.admin], &source.options, former_role.as_deref()).await?;
+    for (database, source_name) in here.names().into_iter().zip(&source_names) {
+        let (theirs, ours) =
+            (source.connect(source_name, TIMEOUT).await?, connect_here(layout, database, TIMEOUT).await?);
+        let [there, own] = reader.read_both([&theirs, &ours], Depth::Full).await?;
+        tell(ComparisonLine::Schema { database: database.to_owned(), differences: describe_unequal(&there, &own) })?;
+    }
+    let moving: Vec<&str> = source_names.iter().map(String::as_str).collect();
+    Ok(tell(ComparisonLine::LeftBehind { databases: list_left_behind(&source, &admin, &moving).await? })?)
 }
 
 /// Also prepares the session. The columns are sorted by name, because a dump can change their order.

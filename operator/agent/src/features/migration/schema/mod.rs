@@ -2,18 +2,31 @@
 //! a call that runs it as its owner.
 
 pub(super) mod as_owner;
+mod left_out;
 
 use std::{collections::BTreeMap, ffi::OsStr, fs, path::Path};
 
 use pgherd_backup::replication::settings::observe_superuser;
-use pgherd_core::postgres::{
-    dump_contents::{DumpEntry, DumpError, parse_contents, replace_definitions},
-    quote::render_conninfo,
-    session_settings::{HIDDEN, NO_TRIGGERS},
+use pgherd_core::{
+    moving::{databases::Moving, facts::EXTENSIONS},
+    postgres::{
+        dump_contents::{DumpEntry, DumpError, parse_contents, replace_definitions, surround},
+        quote::{quote_identifier, render_conninfo},
+        session_settings::{HIDDEN, NO_TRIGGERS},
+    },
 };
 
-use self::as_owner::{Loan, LoanKind, render_call, render_closing, render_opening};
-use super::{MigrationError, access::Access, side::one, statements::NAME};
+use self::{
+    as_owner::{Loan, LoanKind, render_call, render_closing, render_opening},
+    left_out::LeftOut,
+};
+use super::{
+    MigrationError,
+    hosted::former_role::render_exchange,
+    plan::Plan,
+    side::{list, one},
+    statements::{IS_EXTENSION_LEFT_OUT, NAME},
+};
 use crate::{
     base::layout::Layout,
     postgres::{
@@ -44,37 +57,55 @@ const WITH_EXPRESSIONS: [&str; 19] = [
     "TRIGGER",
     "VIEW",
 ];
-/// The event triggers of the other server's guard.
-const GUARDS: [&[u8]; 2] = [b"pgherd_migration_ddl", b"pgherd_migration_drop"];
 
 /// By the catalog and the OID of an object.
 type Loans = BTreeMap<(i64, i64), Vec<Loan>>;
 
-/// Loads all of the schema, or nothing.
+/// What becomes of the transaction that loads a schema.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    Commit,
+    /// The load is a trial.
+    Rollback,
+}
+
+/// Loads all of the schema, or nothing. It changes nothing on the source.
 pub(super) async fn copy_schema(
-    layout: &Layout,
-    source: &Access,
+    plan: &Plan<'_>,
     theirs: &Session,
-    database: &str,
+    database: &Moving,
+    ending: Ending,
 ) -> Result<(), MigrationError> {
-    let (binaries, path) = (Binaries::observe()?, layout.run.join(NAME).join("schema.dump"));
-    let (from, to) = (format!("--dbname={}", source.conninfo_here(database)), format!("--file={}", path.display()));
-    let leave_out = format!("--exclude-schema={NAME}");
-    let arguments =
-        ["--format=custom", "--schema-only", "--no-publications", "--no-subscriptions", &leave_out, &from, &to];
-    binaries.run("pg_dump", &arguments.map(OsStr::new), &[]).await?;
+    let (binaries, path) = (Binaries::observe()?, plan.layout.run.join(NAME).join("schema.dump"));
+    let mut arguments =
+        ["--format=custom", "--schema-only", "--no-publications", "--no-subscriptions"].map(String::from).to_vec();
+    // In quotes, a name is no pattern.
+    let schemas = plan.options().left_out_schemas.iter().map(String::as_str).chain([NAME]);
+    arguments.extend(schemas.map(|name| format!("--exclude-schema={}", quote_identifier(name))));
+    arguments.extend([
+        format!("--dbname={}", plan.source.conninfo_here(&database.there)),
+        format!("--file={}", path.display()),
+    ]);
+    binaries.run("pg_dump", &Vec::from_iter(arguments.iter().map(OsStr::new)), &[]).await?;
     let listed: Vec<(i64, i64, Loan)> =
         serde_json::from_str(one(theirs, include_str!("loans.sql"), &[]).await?.get(0))?;
     let mut loans = Loans::new();
     for (catalog, oid, loan) in listed {
         loans.entry((catalog, oid)).or_default().push(loan);
     }
-    fs::write(&path, rewrite(&fs::read(&path)?, &loans)?)?;
-    let loaded = load(&binaries, layout, database, &path).await;
+    let extensions = list(theirs, &format!("SELECT name FROM ({EXTENSIONS}) it WHERE {IS_EXTENSION_LEFT_OUT}")).await?;
+    let left_out = LeftOut { extensions, is_hosted: plan.source.is_hosted() };
+    let [first, mut last] = plan.former_role.as_deref().map(render_exchange).unwrap_or_default();
+    if ending == Ending::Rollback {
+        // Whatever might follow must fail, instead of being committed.
+        last.push_str("ROLLBACK; BEGIN READ ONLY;");
+    }
+    fs::write(&path, surround(&rewrite(&fs::read(&path)?, &loans, &left_out)?, &first, &last)?)?;
+    let loaded = load(&binaries, plan.layout, &database.here, &path).await;
     loaded.and(fs::remove_file(&path).map_err(MigrationError::from))
 }
 
-fn rewrite(dump: &[u8], loans: &Loans) -> Result<Vec<u8>, DumpError> {
+fn rewrite(dump: &[u8], loans: &Loans, left_out: &LeftOut) -> Result<Vec<u8>, DumpError> {
     let entries = parse_contents(dump)?;
     let by_id: BTreeMap<i64, &DumpEntry<'_>> = entries.iter().map(|entry| (entry.id, entry)).collect();
     let list_loans = |entry: &DumpEntry<'_>| loans.get(&(entry.catalog, entry.oid)).into_iter().flatten();
@@ -99,8 +130,8 @@ fn rewrite(dump: &[u8], loans: &Loans) -> Result<Vec<u8>, DumpError> {
         } else if let Some(name) = entry.definition.strip_prefix(b"CREATE SCHEMA ") {
             // A declared role may have made its schemas here already.
             replacements.push((entry, [b"CREATE SCHEMA IF NOT EXISTS ", name].concat()));
-        } else if entry.kind == "EVENT TRIGGER" && GUARDS.contains(&entry.name) {
-            replacements.push((entry, Vec::new()));
+        } else if let Some(definition) = left_out.replace(entry, &by_id) {
+            replacements.push((entry, definition));
         }
     }
     replace_definitions(dump, &replacements)

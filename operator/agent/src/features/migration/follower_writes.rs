@@ -1,0 +1,117 @@
+//! Notices rows that clients write on the server that should only follow. It reports them, and stops nothing.
+//!
+//! Each table of that server gets an ordinary trigger. Such a trigger does not fire for replicated rows, and its note is rolled back with
+//! the write. The triggers are dropped before the server takes the writes, so they never slow an application down.
+
+use tokio_postgres::error::SqlState;
+
+use super::{
+    MigrationError,
+    side::{Side, list, one},
+    statements::TABLES,
+};
+use crate::{
+    observe::differences::tell,
+    postgres::sql::{Session, SqlError},
+};
+
+/// It has no unique index, so that no writer waits for another one.
+const PREPARE: &str = "CREATE TABLE pgherd_migration.written (relation text NOT NULL, role text NOT NULL); \
+    CREATE FUNCTION pgherd_migration.note_write() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER \
+    SET search_path = pg_catalog, pg_temp AS $note$ BEGIN \
+      INSERT INTO pgherd_migration.written SELECT tg_relid::regclass::text, session_user \
+      WHERE current_setting('pgherd.migration_guard', true) IS DISTINCT FROM 'off' \
+      EXCEPT TABLE pgherd_migration.written; \
+      RETURN NULL; \
+    END $note$";
+const CREATE_TRIGGERS: &str = "CREATE TRIGGER pgherd_migration_row AFTER INSERT OR UPDATE OR DELETE ON %1$s \
+    FOR EACH ROW EXECUTE FUNCTION pgherd_migration.note_write(); \
+    CREATE TRIGGER pgherd_migration_truncate AFTER TRUNCATE ON %1$s EXECUTE FUNCTION pgherd_migration.note_write();";
+const IS_OWN: &str = "tgfoid = to_regproc('pgherd_migration.note_write')";
+/// One transaction changes this many tables, because PostgreSQL's table of locks is small.
+const BATCH: usize = 100;
+/// A superuser's transaction may hold a table.
+const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '1s';";
+
+/// Only the server that follows, or that has followed last, is watched.
+pub(super) async fn is_watched(session: &Session) -> Result<bool, SqlError> {
+    Ok(one(session, "SELECT to_regclass('pgherd_migration.written') IS NOT NULL", &[]).await?.get(0))
+}
+
+/// Gives the triggers to each table that lacks them. Returns the tables that were locked, and still lack them.
+pub(super) async fn watch(session: &Session) -> Result<Vec<String>, SqlError> {
+    if !is_watched(session).await? {
+        session.execute(PREPARE).await?;
+    }
+    // A table that a client is writing would hold up all others in its batch.
+    let query = format!(
+        "SELECT format('{CREATE_TRIGGERS}', c.oid::regclass), c.oid::regclass::text, c.oid IN (SELECT relation FROM pg_locks \
+           WHERE database = (SELECT oid FROM pg_database WHERE datname = current_database()) AND relation IS NOT NULL \
+           AND mode NOT IN ('AccessShareLock', 'RowShareLock', 'SIReadLock')) \
+         {TABLES} AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND {IS_OWN})"
+    );
+    let rows = session.query(&query, &[]).await?;
+    let (busy, free): (Vec<_>, Vec<_>) = rows.iter().partition(|row| row.get(2));
+    run_in_batches(session, &Vec::from_iter(free.iter().map(|row| row.get(0)))).await?;
+    let mut locked = Vec::new();
+    for row in busy {
+        // Replication holds its locks for a moment only.
+        match session.execute(&format!("SET LOCAL lock_timeout = '100ms'; {}", row.get::<_, &str>(0))).await {
+            Err(error) if error.answer().is_some() => locked.push(row.get(1)),
+            done => done?,
+        }
+    }
+    Ok(locked)
+}
+
+/// Drops the triggers, and keeps what they have noted.
+pub(super) async fn stop_watching(session: &Session) -> Result<(), SqlError> {
+    let query =
+        format!("SELECT format('DROP TRIGGER %I ON %s;', tgname, tgrelid::regclass) FROM pg_trigger WHERE {IS_OWN}");
+    run_in_batches(session, &list(session, &query).await?).await
+}
+
+/// Also drops the notes, because the server is about to take the writes.
+pub(super) async fn forget(session: &Session) -> Result<(), SqlError> {
+    if !is_watched(session).await? {
+        return Ok(());
+    }
+    stop_watching(session).await?;
+    session.execute("DROP FUNCTION pgherd_migration.note_write; DROP TABLE pgherd_migration.written").await
+}
+
+/// Puts a lock that the triggers' removal has waited for into words.
+pub(super) fn explain_lock(error: SqlError) -> MigrationError {
+    if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) {
+        return MigrationError::Waits(
+            "a session holds a lock on a table of the server that follows: end its transaction".to_owned(),
+        );
+    }
+    error.into()
+}
+
+async fn run_in_batches(session: &Session, statements: &[String]) -> Result<(), SqlError> {
+    for batch in statements.chunks(BATCH) {
+        session.execute(&format!("{LOCK_TIMEOUT}{}", batch.concat())).await?;
+    }
+    Ok(())
+}
+
+/// A sentence on what was written there. `is_source` says which server the follower is.
+pub(super) async fn describe_writes(follower: &Side, is_source: bool) -> Result<Option<String>, SqlError> {
+    let query = "SELECT format('%s in the database %I, by %s', relation, current_database(), string_agg(DISTINCT role, ' and ')) \
+        FROM pgherd_migration.written GROUP BY relation ORDER BY 1";
+    let mut tables = Vec::new();
+    for (_, session) in &follower.databases {
+        if is_watched(session).await? {
+            tables.extend(list(session, query).await?);
+        }
+    }
+    let what = match is_source {
+        true => "clients have written to the former server after the move, and this cluster lacks these writes",
+        false => "clients have written to this cluster while it follows, and the source lacks these writes",
+    };
+    let mut sentences = Vec::new();
+    tell(&mut sentences, what, &tables);
+    Ok(sentences.pop())
+}

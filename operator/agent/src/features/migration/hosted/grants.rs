@@ -1,0 +1,73 @@
+//! Closes a hosted source's databases by revoking `CONNECT`, and opens them by restoring the grants.
+//!
+//! Each database records the statements that restore its grants before it is closed. The record is on the source, so that a person can
+//! run it without pgherd.
+
+use crate::{
+    features::migration::side::{Side, list, one},
+    postgres::sql::{Session, SqlError},
+};
+
+/// The condition on a row of `pg_database` that somebody besides the login has `CONNECT`.
+pub(crate) const IS_OPEN: &str = "EXISTS (SELECT FROM aclexplode(coalesce(datacl, acldefault('d', datdba))) \
+    WHERE privilege_type = 'CONNECT' AND grantee <> quote_ident(session_user)::regrole)";
+
+/// A grant that came from another role than the owner is restored as that role.
+const RECORD: &str = "CREATE TABLE IF NOT EXISTS pgherd_migration.closed (number int8 NOT NULL, roles oid[] NOT NULL, statement text NOT NULL); \
+    DELETE FROM pgherd_migration.closed; \
+    INSERT INTO pgherd_migration.closed \
+    SELECT 0, '{}', format('REVOKE CONNECT ON DATABASE %I FROM %I', current_database(), session_user) \
+    UNION ALL SELECT number, array_remove(ARRAY[grantor, grantee], 0), format(CASE grantor WHEN datdba THEN '%s' ELSE 'SET ROLE %2$s; %1$s; RESET ROLE' END, \
+      format('GRANT CONNECT ON DATABASE %I TO %s%s', datname, coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'), \
+        CASE WHEN is_grantable THEN ' WITH GRANT OPTION' END), grantor::regrole) \
+    FROM pg_database, aclexplode(coalesce(datacl, acldefault('d', datdba))) WITH ORDINALITY acl (grantor, grantee, privilege, is_grantable, number) \
+    WHERE datname = current_database() AND privilege = 'CONNECT'";
+/// A role may have been dropped while the database was closed.
+const RECORDED: &str =
+    "SELECT statement FROM pgherd_migration.closed WHERE roles <@ ARRAY(SELECT oid FROM pg_roles) ORDER BY number";
+
+/// A `REVOKE` without the right only warns, so the last statement checks the result, and rolls all of it back otherwise.
+const CLOSE: &str = "SELECT format('REVOKE CONNECT ON DATABASE %I FROM %s CASCADE; GRANT CONNECT ON DATABASE %1$I TO %3$I; DO %L;', datname, \
+      (SELECT string_agg(DISTINCT coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'), ', ') \
+       FROM aclexplode(coalesce(datacl, acldefault('d', datdba))) WHERE privilege_type = 'CONNECT'), session_user, \
+      format($check$ DECLARE admitted text := (SELECT string_agg(rolname, ', ') FROM pg_roles \
+          WHERE rolcanlogin AND NOT rolsuper AND rolname <> session_user AND has_database_privilege(oid, %1$L, 'CONNECT')); \
+        BEGIN IF admitted IS NOT NULL THEN RAISE EXCEPTION 'the database %% can''t be closed to these roles: %%', %1$L, admitted; END IF; END \
+      $check$, datname)) \
+    FROM pg_database WHERE datname = current_database()";
+
+async fn is_open(session: &Session) -> Result<bool, SqlError> {
+    Ok(one(session, &format!("SELECT {IS_OPEN} FROM pg_database WHERE datname = current_database()"), &[])
+        .await?
+        .get(0))
+}
+
+/// Closes all databases in one transaction, or none.
+pub(crate) async fn close(source: &Side) -> Result<(), SqlError> {
+    let mut statements = String::new();
+    for session in source.sessions() {
+        // The record of a database that is closed already must stay.
+        if is_open(session).await? {
+            session.execute(RECORD).await?;
+            statements.extend(list(session, CLOSE).await?);
+        }
+    }
+    source.admin.execute(&statements).await
+}
+
+/// Opens all databases in one transaction.
+pub(crate) async fn open(source: &Side) -> Result<(), SqlError> {
+    source.admin.execute(&render_reopening(source).await?).await
+}
+
+/// The statements that restore the grants of the closed databases.
+pub(crate) async fn render_reopening(source: &Side) -> Result<String, SqlError> {
+    let mut statements = Vec::new();
+    for session in source.sessions() {
+        let has_record = one(session, "SELECT to_regclass('pgherd_migration.closed') IS NOT NULL", &[]).await?.get(0);
+        if has_record && !is_open(session).await? {
+            statements.extend(list(session, RECORDED).await?);
+        }
+    }
+    Ok(statements.join("; "))
+}
