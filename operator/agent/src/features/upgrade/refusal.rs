@@ -12,11 +12,13 @@ const REPORTED: usize = 5;
 const MAX_CHARS: usize = 800;
 /// pg_upgrade stops its server after a failure, so these errors are only a consequence.
 const CONSEQUENCES: [&str; 2] = ["due to administrator command", "the database system is "];
+/// pg_upgrade finds out that the old server runs by trying to start it. Nobody must take that as advice to delete the file.
+const RUNS_ALREADY: &str = "lock file \"postmaster.pid\" already exists";
 
 /// The errors in a log of a server, of pg_dump or of pg_restore.
 pub(super) fn read_errors(log: &Path) -> Vec<String> {
     let mut errors = list_errors(&read_text(log));
-    errors.retain(|error| !CONSEQUENCES.iter().any(|words| error.contains(words)));
+    errors.retain(|error| !CONSEQUENCES.iter().chain([&RUNS_ALREADY]).any(|words| error.contains(words)));
     errors
 }
 

@@ -6,6 +6,8 @@ use pgherd_crds::v1alpha1::postgres_cluster::{UpgradePhase, UpgradeStatus};
 use super::{PlanInput, keys};
 use crate::postgres_cluster::decide::changes::in_place::{StepPhase, describe_step};
 
+const CHECKS_AGAIN: &str = "pgherd checks again after a minute, and shows this result until that check has ended";
+
 pub(super) fn new_status(
     input: &PlanInput<'_>,
     version: u32,
@@ -43,7 +45,8 @@ pub(super) fn describe(input: &PlanInput<'_>, step: &InPlaceStep) -> Option<Upgr
     let version = mark.map(|mark| mark.version).or(asked);
     let published = input.cluster.status.upgrade.as_ref().filter(|known| Some(known.version) == version);
     let refusal =
-        published.filter(|known| known.phase == UpgradePhase::Refused).and_then(|known| known.message.as_ref());
+        published.filter(|known| known.phase == UpgradePhase::Refused && known.generation == input.cluster.generation);
+    let refusal = refusal.and_then(|known| known.message.as_ref());
     let (phase, message) = match describe_step(input, step, refusal) {
         None => return describe_end(input),
         Some((StepPhase::Failed, _)) if asked.is_none() => (UpgradePhase::Cancelled, None),
@@ -54,6 +57,10 @@ pub(super) fn describe(input: &PlanInput<'_>, step: &InPlaceStep) -> Option<Upgr
         Some((StepPhase::Stopping, None)) => {
             let holder = input.observed.holder_pod().and_then(|pod| pod.status());
             (UpgradePhase::Stopping, holder.and_then(|holder| holder.health.upgrade_losses.clone()))
+        }
+        // A check can take minutes, so the user may have corrected the cause long before the refusal ends.
+        Some((StepPhase::Refused, Some(why))) if matches!(step, InPlaceStep::Refused { .. }) => {
+            (UpgradePhase::Refused, Some(format!("{why}. {CHECKS_AGAIN}")))
         }
         Some((phase, message)) => (name_phase(phase), message),
     };

@@ -73,6 +73,16 @@ fn an_upgrade_that_the_spec_no_longer_asks_for_is_cancelled() {
 }
 
 #[test]
+fn a_refusal_stays_during_the_next_check_unless_the_spec_has_changed() {
+    let mut refused = cluster("Refused", Some("next"));
+    let known = refused.status.upgrade.as_mut().unwrap();
+    (known.generation, known.message) = (refused.generation, Some("an extension is missing".to_owned()));
+    assert_eq!(next_phase(&refused), "Refused");
+    refused.generation += 1;
+    assert_eq!(next_phase(&refused), "Checking");
+}
+
+#[test]
 fn an_upgrade_does_not_begin_while_the_spec_is_invalid() {
     assert_eq!(next_phase(&ValidatedCluster { is_stand_in: true, ..cluster("Checking", Some("next")) }), "Pending");
 }
