@@ -4,6 +4,7 @@ mod explain;
 pub(crate) mod failovers;
 pub(crate) mod layout;
 pub(crate) mod members;
+mod moving_in;
 mod status;
 mod style;
 #[cfg(test)]
@@ -18,7 +19,7 @@ pub(crate) use self::{
     style::Style,
 };
 use crate::{
-    diagnosis::{Diagnosis, State, Trouble},
+    diagnosis::{Diagnosis, State, Trouble, find_waits},
     json::Fields,
 };
 
@@ -40,7 +41,9 @@ pub(crate) fn list(clusters: &[Diagnosis<'_>], with_namespace: bool, style: &Sty
             State::Standby => "standby",
             State::Stopped => "stopped",
         };
-        let what: Vec<String> = troubles.iter().map(|trouble| format!("{}{}", mark(trouble), trouble.reason)).collect();
+        let mut what: Vec<String> =
+            troubles.iter().map(|trouble| format!("{}{}", mark(trouble), trouble.reason)).collect();
+        what.extend(find_waits(cluster).map(|wait| format!("~{}", wait.text("reason"))));
         let ready = cluster.given("status.readyInstances").unwrap_or("-");
         rows.push(row([cluster.text("metadata.namespace"), cluster.name(), state, ready, &what.join(" ")]));
     }

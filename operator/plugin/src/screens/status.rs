@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::{
     failovers,
     layout::{abridge, size, wrap},
-    members,
+    members, moving_in,
     style::{Style, mark},
 };
 use crate::{
@@ -37,6 +37,9 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
         ("reached", describe_progress(cluster, &style.now).filter(|_| is_standby(cluster))),
         ("lag", cluster.number("status.standby.lagBytes").map(|bytes| format!("{} of WAL", size(bytes)))),
         ("take-over", describe_readiness(cluster)),
+        ("clients", moving_in::describe_clients(cluster)),
+        ("old server", moving_in::describe_former_server(cluster)),
+        ("way back", moving_in::describe_way_back(cluster).or_else(|| moving_in::describe_outside_replica(cluster))),
         ("restorable", describe_window(cluster, style).filter(|_| !is_standby(cluster))),
         ("mirror", describe_mirror(cluster, style)),
         ("failover", failovers::summarise(cluster, style)),
@@ -137,6 +140,9 @@ fn describe_mirror(cluster: &Value, style: &Style) -> Option<String> {
 fn find_next(diagnosis: &Diagnosis<'_>) -> Option<String> {
     let name = diagnosis.cluster.name();
     if diagnosis.needs_you() || diagnosis.state == State::CommitsWait || diagnosis.troubles.len() > MAX_TROUBLES {
+        return Some(format!("kubectl pgherd explain {name}"));
+    }
+    if describe_waits(diagnosis.cluster).is_some() {
         return Some(format!("kubectl pgherd explain {name}"));
     }
     if is_retired(diagnosis.cluster) {

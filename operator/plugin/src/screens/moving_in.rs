@@ -1,0 +1,70 @@
+//! The lines of `status` about a move by streaming.
+
+use pgherd_crds::v1alpha1::postgres_cluster::{
+    ClientLockout, FormerServerState, FormerServerStatus, OutsideReplicaState, OutsideReplicaStatus, WayBackStatus,
+};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::layout::size;
+use crate::json::Fields;
+
+/// A lockout that is certain is shown as a trouble instead.
+pub(super) fn describe_clients(cluster: &Value) -> Option<String> {
+    let mut all = cluster.items("status.standby.lockouts").iter().filter_map(|it| ClientLockout::deserialize(it).ok());
+    all.find(|lockout| !lockout.is_certain()).map(|lockout| lockout.message)
+}
+
+pub(super) fn describe_way_back(cluster: &Value) -> Option<String> {
+    let way = WayBackStatus::deserialize(cluster.at("status.standby.wayBack")).ok()?;
+    Some(if way.ready { "ready".to_owned() } else { format!("not ready: {}", way.obstacles.join(". Also, ")) })
+}
+
+pub(super) fn describe_former_server(cluster: &Value) -> Option<String> {
+    let former = FormerServerStatus::deserialize(cluster.at("status.standby.formerServer")).ok()?;
+    let message = former.message.unwrap_or_default();
+    Some(match former.state {
+        FormerServerState::TakesWrites => format!("TAKES WRITES: {message}"),
+        FormerServerState::Replica | FormerServerState::Replaced => message,
+        FormerServerState::Gone => "no host answers".to_owned(),
+        FormerServerState::Unknown => format!("unknown: {message}"),
+    })
+}
+
+pub(super) fn describe_outside_replica(cluster: &Value) -> Option<String> {
+    let replica = OutsideReplicaStatus::deserialize(cluster.at("status.outsideReplica")).ok()?;
+    let state = match replica.state {
+        OutsideReplicaState::NeverConnected => "has not connected yet",
+        OutsideReplicaState::Streaming => "streams",
+        OutsideReplicaState::Stalled => "REPLAYS NOTHING",
+        OutsideReplicaState::Disconnected => "is not connected",
+        OutsideReplicaState::Other => cluster.text("status.outsideReplica.state"),
+    };
+    let at = replica.replay_lsn.map(|lsn| format!(", at {lsn}")).unwrap_or_default();
+    let lag = replica.lag_bytes.map(|bytes| format!(", {} behind", size(bytes))).unwrap_or_default();
+    Some(format!("the outside replica {state}{at}{lag}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_finding_of_a_move_has_a_line_and_other_clusters_have_none() {
+        let describe = |status: &Value| {
+            let all = [describe_clients, describe_way_back, describe_former_server, describe_outside_replica];
+            Vec::from_iter(all.iter().filter_map(|describe| describe(&json!({"status": status}))))
+        };
+        assert_eq!(describe(&json!({"standby": {"phase": "Following"}})), [""; 0]);
+        let lockouts = json!([{"cause": "Password", "message": "certain"}, {"cause": "MaybeTls", "message": "maybe"}]);
+        let before = json!({"standby": {"lockouts": lockouts, "wayBack": {"ready": false, "obstacles": ["a", "b"]}}});
+        assert_eq!(describe(&before), ["maybe", "not ready: a. Also, b"]);
+        let after = json!({
+            "standby": {"formerServer": {"state": "Gone"}},
+            "outsideReplica": {"state": "Stalled", "replayLsn": "0/A", "lagBytes": 7},
+        });
+        assert_eq!(describe(&after), ["no host answers", "the outside replica REPLAYS NOTHING, at 0/A, 7 B behind"]);
+    }
+}
