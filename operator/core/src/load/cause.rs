@@ -83,7 +83,8 @@ pub fn find_cause<'a>(records: impl IntoIterator<Item = (&'a str, &'a Record)>) 
 fn judge(record: &Record) -> Option<Cause<'_>> {
     let (summary, ms) = (&record.summary, record.ms());
     let total = summary.load.total();
-    let throttled = summary.throttled.filter(|throttled| throttled.ms * 2 > ms && total > 0);
+    // The load may look small then, because a paused session that has not read its next statement yet counts as idle.
+    let throttled = summary.throttled.filter(|throttled| throttled.ms * 2 > ms);
     let queue = summary.queues.first().filter(|queue| queue.harmful_ms >= LONG_WAIT_MS);
     if let Some(queue) = queue.filter(|_| summary.load.of(WaitKind::Lock) * 4 >= total.min(4 * ms)) {
         return Some(Cause::Blocked(queue));
@@ -172,7 +173,6 @@ mod tests {
         for sessions in [&mixed[..], &[(9, WaitKind::Advisory, "a")], &[(1, WaitKind::Cpu, "CREATE INDEX")], &[]] {
             assert_eq!(judge(&minute(0, sessions, |_| {})), None);
         }
-        assert_eq!(judge(&minute(0, &[], throttle)), None, "no client was held back");
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub const KEPT_HOURS: i64 = 24;
 /// The files are together no larger.
 pub const MAX_BYTES: u64 = 8 << 20;
 /// The present is the average of this time.
-const PRESENT_MS: i64 = 10_000;
+pub const PRESENT_MS: i64 = 10_000;
 /// Scans and pools are reported less often than samples, so they count as present for longer.
 const REPORT_LASTS_MS: i64 = 20_000;
 /// If PostgreSQL has not answered for this long, the history has a gap.

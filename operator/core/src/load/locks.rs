@@ -77,8 +77,8 @@ pub struct Waiter {
 impl LockQueue {
     /// It orders queues by how much they matter.
     #[must_use]
-    pub fn severity(&self) -> (u64, usize) {
-        (self.harmful_ms, self.waiting)
+    pub fn severity(&self) -> (u64, usize, u64) {
+        (self.harmful_ms, self.waiting, self.waiters.first().map_or(0, |waiter| waiter.waited_ms))
     }
 }
 

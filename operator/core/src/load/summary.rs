@@ -145,6 +145,15 @@ impl Summary {
         self.has_backup |= other.has_backup;
     }
 
+    /// Makes a summary of `from_ms` milliseconds stand for `to_ms`, with the same averages.
+    pub fn stretch(&mut self, from_ms: u64, to_ms: u64) {
+        let shares = self.statements.iter_mut().chain(&mut self.applications).map(|share| &mut share.load);
+        let loads = shares.chain([&mut self.load]).flat_map(|load| load.0.values_mut());
+        for ms in loads.chain(self.throttled.as_mut().map(|throttled| &mut throttled.ms)) {
+            *ms = ms.saturating_mul(to_ms) / from_ms.max(1);
+        }
+    }
+
     /// Keeps this many statements, and half as many entries of the other lists.
     pub fn trim(&mut self, statements: usize) {
         self.statements.truncate(statements);

@@ -90,11 +90,11 @@ pub(super) fn draw(survey: &Survey<'_>, now: &Zoned, width: Option<usize>) -> Ve
         let margin = if row == ROWS - 1 { format!("{top} |") } else { "|".to_owned() };
         line(&margin, &|bar| bar.draw(row, top))
     }));
+    let mut legend = list_kinds(&lines);
     lines.push(line("0 +", &|bar| if bar.records.is_empty() { '?' } else { '-' }));
     lines.push(draw_times(&bars, bar_width, now));
     let is_throttled = |it: &Record| it.summary.throttled.is_some_and(|throttled| throttled.ms * 2 > it.ms());
     let has_full_pool = |Record { summary: Summary { full_pools, .. }, .. }: &Record| !full_pools.is_empty();
-    let mut legend = list_kinds(&bars);
     for (sign, meaning, has) in
         [('T', "CPU throttled", &is_throttled as &dyn Fn(&Record) -> bool), ('P', "pool full", &has_full_pool)]
     {
@@ -107,8 +107,11 @@ pub(super) fn draw(survey: &Survey<'_>, now: &Zoned, width: Option<usize>) -> Ve
     legend.extend(bars.iter().any(|bar| bar.records.is_empty()).then(|| "? no history".to_owned()));
     lines.extend(draw_marks(&survey.marks, |at_ms| (at_ms - first_ms) as usize * bar_width / step_ms as usize));
     let unit = if minutes == 1 { "minute".to_owned() } else { format!("{minutes} minutes") };
-    let legend = [format!("Active sessions, per {unit}:"), legend.join(", ")].join(" ");
-    lines.extend(wrap(legend.trim_end_matches([':', ' ']), "", "  ", Some(width)));
+    lines.insert(0, format!("Active sessions, on average per {unit}:"));
+    // An entry must not be broken across lines.
+    let legend = Vec::from_iter(legend.iter().map(|entry| entry.replace(' ', "_"))).join(", ");
+    let wrapped = wrap(&legend, "", "", Some(width)).into_iter().filter(|line| !line.is_empty());
+    lines.extend(wrapped.map(|line| line.replace('_', " ")));
     for mark in survey.marks.iter().skip(survey.marks.len().saturating_sub(LISTED_MARKS)) {
         let text = format!("{} {} {}", sign_of(mark.kind), time::second(to_time(mark.at_ms), now), mark.text);
         lines.extend(wrap(&text, "", "  ", Some(width)));
@@ -116,9 +119,11 @@ pub(super) fn draw(survey: &Survey<'_>, now: &Zoned, width: Option<usize>) -> Ve
     lines
 }
 
-fn list_kinds(bars: &[Bar<'_>]) -> Vec<String> {
-    let used = WaitKind::ALL.into_iter().filter(|kind| bars.iter().any(|bar| bar.load.of(*kind) > 0));
-    used.map(present).map(|(sign, name)| format!("{sign} {name}")).collect()
+/// The legend's entries for the characters that the bars have.
+fn list_kinds(rows: &[String]) -> Vec<String> {
+    let signs = WaitKind::ALL.map(present).into_iter().chain([('.', "little")]);
+    let used = signs.filter(|(sign, _)| rows.iter().any(|row| row.contains(*sign)));
+    used.map(|(sign, name)| format!("{sign} {name}")).collect()
 }
 
 /// Each time begins below its bar.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use jiff::{Timestamp, Zoned};
 use pgherd_core::load::{
     cause::{Finding, find_cause},
-    history::{HOUR_MS, KEPT_HOURS, MINUTE_MS, Record, Saving},
+    history::{HOUR_MS, KEPT_HOURS, MINUTE_MS, PRESENT_MS, Record, Saving},
     scans::TableScans,
     summary::{Load, Share, Summary},
 };
@@ -118,14 +118,16 @@ pub(super) struct Survey<'a> {
 impl<'a> Survey<'a> {
     pub(super) fn new(cluster: &'a Value, period: Period, answers: Vec<(String, Answer)>, now: &Zoned) -> Self {
         let (mut instances, mut notes) = (Vec::new(), Vec::new());
+        let created_ms = cluster.time("metadata.creationTimestamp").map_or(0, Timestamp::as_millisecond);
         for (pod, answer) in answers {
             match answer {
                 Answer::TooOld => notes
                     .push(format!("{pod} runs an agent that records no load. It gets a newer one when it restarts.")),
                 Answer::Failed(why) => notes.push(format!("{pod} is missing: {}.", why.trim_end_matches('.'))),
-                Answer::Records(records, saving) => {
+                Answer::Records(mut records, saving) => {
+                    records.iter_mut().filter(|_| period == Period::Present).for_each(|record| align(record, now));
                     let instance = InstanceLoad::new(pod, records, period);
-                    notes.extend(instance.describe_missing(&saving, period, now));
+                    notes.extend(instance.describe_missing(&saving, period, created_ms, now));
                     instances.push(instance);
                 }
             }
@@ -228,7 +230,7 @@ impl InstanceLoad {
         (self.summary.throttled.unwrap_or_default().ms * 100 / self.watched_ms.max(1)).min(100)
     }
 
-    fn describe_missing(&self, saving: &Saving, period: Period, now: &Zoned) -> Option<String> {
+    fn describe_missing(&self, saving: &Saving, period: Period, created_ms: i64, now: &Zoned) -> Option<String> {
         let pod = &self.pod;
         let Some((from_ms, to_ms)) = period.bounds() else {
             return self.records.is_empty().then(|| format!("{pod} is missing: its PostgreSQL does not answer."));
@@ -243,7 +245,7 @@ impl InstanceLoad {
             }
             Saving::Failing(why) => return Some(format!("{pod} can't use the files of its history: {why}.")),
         }
-        let ends = [from_ms].into_iter().chain(self.records.iter().map(|record| record.to_ms));
+        let ends = [from_ms.max(created_ms)].into_iter().chain(self.records.iter().map(|record| record.to_ms));
         let beginnings = self.records.iter().map(|record| record.from_ms).chain([to_ms]);
         let gaps = Vec::from_iter(ends.zip(beginnings).filter(|(from, to)| to - from >= NAMED_GAP_MS));
         let (from, to) = gaps.iter().max_by_key(|(from, to)| to - from)?;
@@ -251,6 +253,13 @@ impl InstanceLoad {
         let [from, to] = [from, to].map(|ms| time::minute(to_time(*ms), now));
         Some(format!("{pod} has no history from {from} to {to}{more}."))
     }
+}
+
+/// Each instance's present covers slightly different seconds, and they could not be added up like that.
+fn align(record: &mut Record, now: &Zoned) {
+    record.summary.stretch(record.ms(), PRESENT_MS.unsigned_abs());
+    record.to_ms = now.timestamp().as_millisecond();
+    record.from_ms = record.to_ms - PRESENT_MS;
 }
 
 /// The records that reach into these bounds, or all records.

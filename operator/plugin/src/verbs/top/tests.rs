@@ -68,9 +68,11 @@ fn survey_of<'a>(cluster: &'a Value, since: Option<u64>, at: Option<&str>, other
 #[test]
 fn the_chart_shows_the_load_the_gap_the_restart_and_the_failover() {
     let failover = json!({"at": "2026-12-18T01:50:10Z", "from": "old-0", "to": "old-1", "planned": false});
-    let cluster = with(cluster(), json!({"lastFailover": failover}));
+    let mut cluster = with(cluster(), json!({"lastFailover": failover}));
+    cluster["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
     let screen = screen::draw(&survey_of(&cluster, Some(30), None, Vec::new()), &style());
     let expected = [
+        "Active sessions, on average per minute:",
         "   11 |                    LLLLLLLLLLLLLLLLLLLL",
         "      |                    LLLLLLLLLLLLLLLLLLLL",
         "      |                    LLLLLLLLLLLLLLLLLLLL",
@@ -80,7 +82,7 @@ fn the_chart_shows_the_load_the_gap_the_restart_and_the_failover() {
         "    0 +----------------------------------------??????--------------",
         "       02:30     02:35     02:40     02:45     02:50     02:55",
         "                                               F     R",
-        "Active sessions, per minute: # CPU, L lock, ? no history",
+        "# CPU, L lock, ? no history",
         "F 02:50:10 failover from old-0 to old-1",
         "R 02:53:00 PostgreSQL started on old-0",
         "",
@@ -126,6 +128,17 @@ fn the_json_has_the_figures_of_the_chosen_minutes_and_names_what_is_missing() {
         "{notes}"
     );
     assert_eq!(survey_of(&cluster, None, Some("02:20"), Vec::new()).to_json(&style())["cause"]["kind"], "waits");
+}
+
+#[test]
+fn the_present_adds_up_instances_whose_last_seconds_differ() {
+    let (cluster, mut short) = (cluster(), minute(2, 3, WaitKind::Cpu));
+    short.summary.stretch(60_000, 4_000);
+    short.to_ms = short.from_ms + 4_000;
+    let answers =
+        [minute(1, 11, WaitKind::Lock), short].map(|it| ("old-0".to_owned(), Answer::Records(vec![it], Saving::Works)));
+    let json = Survey::new(&cluster, Period::Present, answers.into(), &now()).to_json(&style());
+    assert_eq!(json["waits"], json!({"lock": 11.0, "cpu": 3.0}));
 }
 
 #[test]
