@@ -3,20 +3,26 @@
 mod backups;
 mod cluster;
 mod leftovers;
+mod passwords;
 mod postgresql;
 mod roles;
+mod scripts;
 mod source;
 #[cfg(test)]
 mod tests;
+mod tls;
+mod validation;
 
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use self::source::{Kind, Note, Source, Verdict};
+use self::source::{Kind, Note, Source};
+pub(super) use self::{passwords::PasswordCopy, source::Verdict};
 use super::files::{list_files, parse_objects, read_text};
 use crate::{
     cli::{Cli, Connection, Convert},
     error::{DONE, Error, NEEDS_YOU, Result},
+    json::Fields,
     terminal,
 };
 
@@ -26,10 +32,27 @@ const HEADINGS: [(Verdict, &str); 3] = [
     (Verdict::NeedsYou, "These things need you:"),
 ];
 
-#[derive(Debug, PartialEq, Serialize)]
-struct Conversion {
-    objects: Vec<Value>,
-    notes: Vec<Note>,
+/// The API groups of other operators, whose manifests the user has to translate.
+const OTHER_OPERATORS: [(&str, &str); 2] =
+    [("acid.zalan.do/", "Zalando's"), ("postgres-operator.crunchydata.com/", "Crunchy's")];
+
+/// Where the data of the new cluster comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Start {
+    Empty,
+    /// It follows the old cluster, and the user creates the Secrets for that.
+    Follow,
+    /// The same, but `move-in` creates them.
+    MoveIn,
+}
+
+#[derive(Debug, Default, PartialEq, Serialize)]
+pub(super) struct Conversion {
+    /// Each PostgresCluster comes before the objects that belong to it.
+    pub objects: Vec<Value>,
+    pub notes: Vec<Note>,
+    #[serde(skip)]
+    pub copies: Vec<PasswordCopy>,
 }
 
 pub(crate) fn run(cli: &Cli, call: &Convert) -> Result<i32> {
@@ -46,11 +69,11 @@ pub(crate) fn run(cli: &Cli, call: &Convert) -> Result<i32> {
             );
         }
     }
-    let conversion = convert(documents, cli.connection.namespace.as_deref(), call);
+    let without_cluster = Error::WrongCall(explain_missing_cluster(&documents));
+    let start = if call.follow { Start::Follow } else { Start::Empty };
+    let conversion = convert(documents, cli.connection.namespace.as_deref(), &call.suffix, start)?;
     if conversion.objects.is_empty() {
-        return Err(Error::WrongCall(
-            "The input has no named Cluster of postgresql.cnpg.io. Add its file with -f.".to_owned(),
-        ));
+        return Err(without_cluster);
     }
     match cli.output {
         Some(_) => terminal::print(&format!("{:#}", json!(conversion)))?,
@@ -59,11 +82,21 @@ pub(crate) fn run(cli: &Cli, call: &Convert) -> Result<i32> {
     Ok(if conversion.notes.iter().any(|note| note.verdict == Verdict::NeedsYou) { NEEDS_YOU } else { DONE })
 }
 
+fn explain_missing_cluster(documents: &[Value]) -> String {
+    let has = |group: &str| documents.iter().any(|document| document.text("apiVersion").starts_with(group));
+    let advice = match OTHER_OPERATORS.iter().find(|(group, _)| has(group)) {
+        Some((_, whose)) => format!(
+            "convert does not read the manifests of {whose} operator. Translate them with the table \"From other operators\" in \
+             docs/cloudnative-pg.md."
+        ),
+        None => "Add its file with -f.".to_owned(),
+    };
+    format!("The input has no named Cluster of postgresql.cnpg.io. {advice}")
+}
+
 /// The notes go to standard error, so that the user sees them while the objects go into a file.
 fn print(conversion: &Conversion) -> Result<()> {
-    for object in &conversion.objects {
-        terminal::print(&format!("---\n{}", serde_saphyr::to_string(object)?.trim_end()))?;
-    }
+    print_objects(&conversion.objects)?;
     for (verdict, heading) in HEADINGS {
         let notes = conversion.notes.iter().filter(|note| note.verdict == verdict);
         for (index, note) in notes.enumerate() {
@@ -76,10 +109,28 @@ fn print(conversion: &Conversion) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn print_objects(objects: &[Value]) -> Result<()> {
+    for object in objects {
+        terminal::print(&format!("---\n{}", serde_saphyr::to_string(object)?.trim_end()))?;
+    }
+    Ok(())
+}
+
 /// Objects without a namespace get `namespace`.
-fn convert(documents: Vec<Value>, namespace: Option<&str>, call: &Convert) -> Conversion {
+pub(super) fn convert(
+    documents: Vec<Value>,
+    namespace: Option<&str>,
+    suffix: &str,
+    start: Start,
+) -> Result<Conversion> {
     let sources: Vec<Source> = documents.into_iter().map(|document| Source::new(document, namespace)).collect();
-    let clusters = sources.iter().filter(|source| source.kind == Kind::Cluster);
-    let objects = clusters.flat_map(|old| cluster::convert(old, &sources, call)).collect();
-    Conversion { objects, notes: sources.into_iter().flat_map(leftovers::list_notes).collect() }
+    let mut conversion = Conversion::default();
+    for old in sources.iter().filter(|source| source.kind == Kind::Cluster) {
+        let (objects, copies) = cluster::convert(old, &sources, suffix, start);
+        conversion.objects.extend(objects);
+        conversion.copies.extend(copies);
+    }
+    conversion.notes.extend(sources.into_iter().flat_map(leftovers::list_notes));
+    conversion.notes.extend(validation::list_notes(&conversion.objects)?);
+    Ok(conversion)
 }

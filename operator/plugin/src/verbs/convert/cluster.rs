@@ -4,10 +4,13 @@ use pgherd_crds::names::{MAX_CLUSTER_LENGTH, keys};
 use serde_json::{Value, json};
 
 use super::{
-    backups, postgresql, roles,
+    Start, backups,
+    passwords::{self, PasswordCopy},
+    postgresql, roles,
     source::{Field, Kind, Source, Verdict, push, set},
+    tls,
 };
-use crate::{cli::Convert, json::Fields};
+use crate::json::Fields;
 
 const SAME: &[&str] = &[
     "instances",
@@ -39,8 +42,7 @@ const OF_VOLUMES: &[(&str, &str)] = &[
 const EACH_NODE: &str = "kubernetes.io/hostname";
 
 /// The PostgresCluster comes first in the result.
-pub(super) fn convert(source: &Source, all: &[Source], call: &Convert) -> Vec<Value> {
-    let suffix = &call.suffix;
+pub(super) fn convert(source: &Source, all: &[Source], suffix: &str, start: Start) -> (Vec<Value>, Vec<PasswordCopy>) {
     let (old, name) = (source.spec(), format!("{}-{suffix}", source.document.name()));
     if all.iter().any(|other| {
         other.kind == Kind::Cluster && other.namespace == source.namespace && other.document.name() == name
@@ -52,12 +54,6 @@ pub(super) fn convert(source: &Source, all: &[Source], call: &Convert) -> Vec<Va
             Verdict::NeedsYou,
             format!("Shorten the name {name} to {MAX_CLUSTER_LENGTH} characters, in all objects."),
         );
-    }
-    for text in [
-        format!("Clients connect to {name}-rw or {name}-ro, and need TLS unless you set tls.mode: Optional."),
-        "Metrics have other names, without the prefix cnpg_.".to_owned(),
-    ] {
-        source.root().note(Verdict::Differs, text);
     }
     // CloudNativePG always serves metrics.
     let mut spec = json!({"instances": 1, "monitoring": {}});
@@ -71,27 +67,34 @@ pub(super) fn convert(source: &Source, all: &[Source], call: &Convert) -> Vec<Va
     convert_availability(&old, &mut spec);
     convert_placement(&old, &mut spec, &name);
     convert_references(&old, &mut spec, &name);
-    postgresql::convert(&old, &mut spec);
+    postgresql::convert(source, all, &mut spec);
     for pooler in source.list_related(all, Kind::Pooler) {
         convert_pooler(&pooler.spec(), &mut spec, &name);
     }
-    let database = roles::convert(source, all, &mut spec, &name);
-    let scripts = if call.follow {
-        follow(source, &mut spec, &name);
-        None
-    } else {
+    let needs_tls = start == Start::Empty || tls::keep_clients(&old, &mut spec);
+    let about_tls = match needs_tls {
+        true => ", and need TLS unless you set tls.mode: Optional.",
+        false => ". They need no TLS, as before. Remove tls.mode once all of them use it.",
+    };
+    source.root().note(Verdict::Differs, format!("Clients connect to {name}-rw or {name}-ro{about_tls}"));
+    source.root().note(Verdict::Differs, "Metrics have other names, without the prefix cnpg_.");
+    let application = roles::convert(source, all, &mut spec, &name, start);
+    let (scripts, copies) = if start == Start::Empty {
         source.root().note(
             Verdict::Differs,
             format!("{name} starts empty. Bring the data over with --follow, or with spec.migration."),
         );
-        roles::convert_initdb(source, &mut spec, &name, database)
+        (roles::convert_initdb(source, &mut spec, &name, application.database), Vec::new())
+    } else {
+        (None, follow(source, &mut spec, &name, application.owner, start))
     };
     let schedules = backups::convert(source, all, &mut spec, &name, suffix);
-    [source.build_object("PostgresCluster", &name, spec)].into_iter().chain(scripts).chain(schedules).collect()
+    let cluster = source.build_object("PostgresCluster", &name, spec);
+    ([cluster].into_iter().chain(scripts).chain(schedules).collect(), copies)
 }
 
 /// Makes the new cluster a standby of the old one, whose data already has all that its bootstrap made.
-fn follow(source: &Source, spec: &mut Value, name: &str) {
+fn follow(source: &Source, spec: &mut Value, name: &str, owner: &str, start: Start) -> Vec<PasswordCopy> {
     let (old, secret) = (source.document.name(), format!("{name}-source"));
     source.spec().get("bootstrap").take();
     set(
@@ -99,23 +102,29 @@ fn follow(source: &Source, spec: &mut Value, name: &str) {
         "bootstrap.recovery",
         json!({"from": {"connectionSecretRef": {"name": secret}}, "target": {"standby": {}}}),
     );
-    source.root().note(
-        Verdict::NeedsYou,
-        format!(
-            "Create the Secret {secret}, with the uri of a replication login at {old}-rw, and the ca.crt of {old}-ca."
-        ),
-    );
-    for role in spec.items("roles").iter().filter(|role| role["login"] != false && role["passwordSecretRef"].is_null())
-    {
-        let advice = format!(
-            "Give the role {} a passwordSecretRef with its present password, which pgherd would otherwise replace.",
-            role.text("name")
+    let copies = passwords::keep(source, spec, name, owner);
+    if start == Start::Follow {
+        let login = format!(
+            "Create the Secret {secret}, with the uri of a replication login at {old}-rw, and the ca.crt of {old}-ca. Or let \
+             kubectl pgherd move-in create all Secrets."
         );
-        source.root().note(Verdict::NeedsYou, advice);
+        source.root().note(Verdict::NeedsYou, login);
+        for PasswordCopy { role, from, to } in &copies {
+            let advice = format!(
+                "Copy the key password of the Secret {from} into a new Secret {to}, so that the role {role} keeps it. \
+                 CloudNativePG deletes {from} together with the Cluster."
+            );
+            source.root().note(Verdict::NeedsYou, advice);
+        }
     }
+    copies
 }
 
 fn convert_availability(old: &Field<'_>, spec: &mut Value) {
+    // A cluster that was once a replica keeps this field after its promotion.
+    if old.value.at("replica.enabled") == false {
+        old.get("replica").take();
+    }
     if old.get("enablePDB").take_if(false) {
         set(spec, "disruptionBudget", "None");
     }

@@ -20,7 +20,10 @@ const BOOKKEEPING: &[&str] = &[
 
 // The following tables have the ends of paths.
 const NOT_NEEDED: &[&str] = &[
+    "cnpg.io/skipEmptyWalArchiveCheck",
+    "cnpg.io/reloadedAt",
     "spec.description",
+    "spec.externalClusters",
     "spec.startDelay",
     "spec.stopDelay",
     "spec.switchoverDelay",
@@ -71,6 +74,7 @@ const SAME_BEHAVIOUR: &[(&str, &str)] = &[
     ("monitoring.enablePodMonitor", "false"),
     ("pvcTemplate.volumeMode", "Filesystem"),
     ("cnpg.io/hibernation", "off"),
+    ("cnpg.io/fencedInstances", "[]"),
     (".resizeInUseVolumes", "true"),
     (".target", "prefer-standby"),
     (".ensure", "present"),
@@ -81,11 +85,11 @@ const SAME_BEHAVIOUR: &[(&str, &str)] = &[
 const MOVE_DATA: &str =
     "The new cluster is empty, and can't read Barman's backups. Bring the data over with spec.migration.";
 const USE_SQL: &str = "Set this with SQL, for example in spec.scripts.";
+const POOLER_PLACEMENT: &str = "A pooler has no placement of its own. It follows that of its cluster.";
 const ADVICE: &[(&str, &str)] = &[
     ("bootstrap.recovery", MOVE_DATA),
     ("bootstrap.pg_basebackup", MOVE_DATA),
     ("initdb.import", MOVE_DATA),
-    ("spec.externalClusters", MOVE_DATA),
     ("spec.replica", "Convert its source first, and then set bootstrap.recovery.target.standby."),
     ("spec.tablespaces", "pgherd has no tablespaces. Add their sizes to storage.size."),
     ("spec.envFrom", "Name each variable in spec.env."),
@@ -95,6 +99,10 @@ const ADVICE: &[(&str, &str)] = &[
     ("postgresql.ldap", "pgherd has no LDAP logins. Use passwords or certificates."),
     ("monitoring.customQueriesSecret", "Move the queries into a ConfigMap, and name it in monitoring.queries."),
     ("certificates.serverCASecret", "Put ca.crt, tls.crt and tls.key into one Secret, and name it in tls.secretRef."),
+    ("template.spec.affinity", POOLER_PLACEMENT),
+    ("template.spec.nodeSelector", POOLER_PLACEMENT),
+    ("template.spec.tolerations", POOLER_PLACEMENT),
+    ("template.spec.topologySpreadConstraints", POOLER_PLACEMENT),
     (".retentionPolicy", "Add a BackupSchedule with retention.keepFor, or no backup is made or deleted."),
     (".encryption", "Turn on the bucket's default encryption, or set backup.encryption."),
     (".disablePassword", "Set passwordPolicy: External, or pgherd gives the role a password."),
@@ -112,18 +120,21 @@ pub(super) fn list_notes(source: Source) -> Vec<Note> {
         Kind::Unrelated => {
             root.note(Verdict::Differs, "It is not part of the output. Keep it if the new cluster refers to it.")
         }
-        Kind::Unsupported => {
-            root.refuse("Only a named Cluster, ScheduledBackup, Pooler, Database or ObjectStore is translated.")
-        }
+        Kind::Unsupported => root.refuse(
+            "Only a named Cluster, ScheduledBackup, Pooler, Database, ObjectStore or image catalog is translated.",
+        ),
         _ if is_unused => root.refuse(
             "No Cluster of the input uses it. Add that Cluster with -f, or give both the same namespace with -n.",
         ),
-        _ => report(&source, &root),
+        _ => {
+            report(&source, &root);
+        }
     }
     source.notes.into_inner()
 }
 
-fn report(source: &Source, field: &Field<'_>) {
+/// True if all of the field is unknown.
+fn report(source: &Source, field: &Field<'_>) -> bool {
     let path = &field.path;
     let text = field.value.as_str().map_or_else(|| field.value.to_string(), str::to_owned);
     if is_empty(field.value)
@@ -131,7 +142,7 @@ fn report(source: &Source, field: &Field<'_>) {
         || BOOKKEEPING.iter().any(|start| path.starts_with(start))
         || SAME_BEHAVIOUR.iter().any(|(end, value)| path.ends_with(end) && text == *value)
     {
-        return;
+        return false;
     }
     let children: Vec<_> = field.entries().into_iter().map(|(_, child)| child).chain(field.items()).collect();
     if NOT_NEEDED.iter().any(|end| path.ends_with(end)) {
@@ -139,9 +150,7 @@ fn report(source: &Source, field: &Field<'_>) {
     } else if let Some((_, advice)) = ADVICE.iter().find(|(end, _)| path.ends_with(end)) {
         field.refuse(*advice);
     } else if !children.is_empty() {
-        for child in &children {
-            report(source, child);
-        }
+        return report_children(source, field, &children);
     } else if path.starts_with("metadata.") && !path.contains("cnpg.io/") {
         field.note(
             Verdict::Differs,
@@ -149,5 +158,18 @@ fn report(source: &Source, field: &Field<'_>) {
         );
     } else {
         field.refuse(UNKNOWN);
+        return true;
     }
+    false
+}
+
+/// A structure that is unknown as a whole gets one note, instead of one for each of its fields.
+fn report_children(source: &Source, field: &Field<'_>, children: &[Field<'_>]) -> bool {
+    let known = source.notes.borrow().len();
+    let is_unknown = children.iter().filter(|child| report(source, child)).count() == children.len();
+    if is_unknown && children.len() > 1 && field.path.starts_with("spec.") {
+        source.notes.borrow_mut().truncate(known);
+        field.refuse(UNKNOWN);
+    }
+    is_unknown
 }

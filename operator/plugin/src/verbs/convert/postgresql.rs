@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 
 use pgherd_core::postgres::{
-    hba::{list_lacking_forms, validate_hba},
+    hba::{is_cidr, list_lacking_forms, validate_hba},
     modules::list_unloaded,
     parameters::{normalize_parameters, validate_parameters},
 };
 use serde_json::{Value, json};
 
-use super::source::{Field, Verdict, push, set};
+use super::{
+    source::{Field, Kind, Source, Verdict, push, set},
+    tls::split_rule,
+};
 use crate::json::Fields;
 
 const VERSIONS: std::ops::RangeInclusive<i64> = 15..=19;
@@ -46,10 +49,17 @@ const PRELOAD: &str = "shared_preload_libraries";
 /// CloudNativePG loads these modules when one of their parameters is set. The last two are not part of PostgreSQL.
 const AUTOMATIC: [&str; 4] = ["auto_explain", "pg_stat_statements", "pgaudit", "pg_failover_slots"];
 
-pub(super) fn convert(old: &Field<'_>, spec: &mut Value) {
-    convert_image(old, spec);
+pub(super) fn convert(source: &Source, all: &[Source], spec: &mut Value) {
+    let old = source.spec();
+    convert_image(source, all, spec);
     convert_parameters(&old.get("postgresql"), spec);
     for rule in old.get("postgresql.pg_hba").items() {
+        if let ["host" | "hostssl", "replication", user, address, method] =
+            split_rule(rule.value.as_str().unwrap_or_default())[..]
+        {
+            convert_replica(&rule, [user, address, method], spec);
+            continue;
+        }
         match rule.take_text().map(convert_rule) {
             Some(Ok(Some(entry))) => push(spec, "postgresql.pgHba", entry),
             Some(Ok(None)) => rule.note(Verdict::NotNeeded, ""),
@@ -77,10 +87,15 @@ pub(super) fn convert(old: &Field<'_>, spec: &mut Value) {
 }
 
 /// The image stays, because it has the extensions and the sort order that the data needs.
-fn convert_image(old: &Field<'_>, spec: &mut Value) {
-    let (image, catalog) = (old.get("imageName"), old.get("imageCatalogRef"));
-    if let Some(name) = image.take_text() {
-        match read_major(name).filter(|major| VERSIONS.contains(major)) {
+fn convert_image(source: &Source, all: &[Source], spec: &mut Value) {
+    let (image, catalog) = (source.spec().get("imageName"), source.spec().get("imageCatalogRef"));
+    // An exported Cluster says what it runs. During an update, its spec is ahead of that.
+    let running = source.document.at("status.pgDataImageInfo");
+    let (named, listed) = (image.take_text(), find_in_catalog(source, all));
+    if let Some(name) = running.given("image").or(named).or(listed).or(source.document.given("status.image")) {
+        let major = running.number("majorVersion").or(catalog.value.number("major")).or_else(|| read_major(name));
+        catalog.take();
+        match major.filter(|major| VERSIONS.contains(major)) {
             Some(major) => {
                 set(spec, "version", major);
                 set(spec, "image", name);
@@ -91,12 +106,40 @@ fn convert_image(old: &Field<'_>, spec: &mut Value) {
         }
     } else if catalog.value.is_object() {
         set(spec, "version", catalog.value.number("major").filter(|major| VERSIONS.contains(major)));
-        catalog.refuse("pgherd has no image catalogs. Check version, and set image if you need the catalog's image.");
+        catalog.refuse("pgherd has no image catalogs. Add the catalog with -f, or check version and set image.");
     } else {
         image.note(
             Verdict::NeedsYou,
             "The manifest names no image. Set version to the major version that the old cluster runs.",
         );
+    }
+}
+
+fn find_in_catalog<'a>(source: &Source, all: &'a [Source]) -> Option<&'a str> {
+    let reference = source.document.at("spec.imageCatalogRef");
+    let catalog = all.iter().find(|other| {
+        other.kind == Kind::ImageCatalog
+            && other.document["kind"] == reference["kind"]
+            && other.document.name() == reference.text("name")
+            && (other.namespace == source.namespace || reference["kind"] == "ClusterImageCatalog")
+    })?;
+    catalog.root().take();
+    catalog.document.items("spec.images").iter().find(|entry| entry["major"] == reference["major"])?.given("image")
+}
+
+/// The rule for a physical replica. In a move, this is the login by which the old cluster can follow the new one afterwards.
+fn convert_replica(rule: &Field<'_>, [user, address, method]: [&str; 3], spec: &mut Value) {
+    rule.take();
+    let is_one_role = !matches!(user, "all" | "postgres") && !user.contains(['+', ',', '@', '/', '"']);
+    let is_known_form =
+        is_one_role && matches!(method, "scram-sha-256" | "md5") && (address == "all" || is_cidr(address));
+    if user == "streaming_replica" || (method, user) == ("reject", "all") {
+        rule.note(Verdict::NotNeeded, "");
+    } else if is_known_form && spec.get("outsideReplica").is_none() {
+        set(spec, "outsideReplica.role", user);
+        set(spec, "outsideReplica.address", (address != "all").then_some(address));
+    } else {
+        rule.refuse("The rule is left out. outsideReplica admits one role for physical replicas, by its password.");
     }
 }
 
@@ -153,8 +196,7 @@ fn preload(parameters: &mut BTreeMap<String, String>, library: &str) {
 
 /// None for a comment, and for a rule that only demands TLS.
 fn convert_rule(line: &str) -> Result<Option<Value>, String> {
-    let columns: Vec<&str> = line.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
-    let entry = match columns[..] {
+    let entry = match split_rule(line)[..] {
         [] | ["hostnossl", _, _, _, "reject"] => return Ok(None),
         ["host" | "hostssl", database, user, address, method] => {
             json!({"database": database, "user": user, "address": address, "method": method})

@@ -2,7 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::source::{Field, Kind, Source, Verdict, push, set};
+use super::{
+    Start, scripts,
+    source::{Field, Kind, Source, Verdict, push, set},
+};
 use crate::json::Fields;
 
 const ATTRIBUTES: &[&str] = &[
@@ -17,15 +20,36 @@ const ATTRIBUTES: &[&str] = &[
     "inRoles",
 ];
 const PASSWORD: &str = "passwordSecretRef.name";
+/// Every server has these databases, so nobody declares them.
+const BUILT_IN: [&str; 3] = ["postgres", "template0", "template1"];
 
-/// Returns the name of the application's database.
-pub(super) fn convert<'a>(source: &'a Source, all: &[Source], spec: &mut Value, name: &str) -> &'a str {
+/// The database that CloudNativePG has created at the beginning.
+pub(super) struct Application<'a> {
+    pub database: &'a str,
+    pub owner: &'a str,
+}
+
+pub(super) fn convert<'a>(
+    source: &'a Source,
+    all: &[Source],
+    spec: &mut Value,
+    name: &str,
+    start: Start,
+) -> Application<'a> {
     let old = source.spec();
     let first = old.get("bootstrap").entries().pop().map_or_else(|| old.get("bootstrap.initdb"), |(_, way)| way);
     let database = first.get("database").take_text().unwrap_or("app");
     let owner = first.get("owner").take_text().unwrap_or(database);
-    let mut roles = vec![json!({"name": owner, "databases": [{"name": database}]})];
+    let mut roles = vec![json!({"name": owner})];
     first.rename(&mut roles[0], &[("secret.name", PASSWORD)]);
+    if BUILT_IN.contains(&database) {
+        first.get("database").note(
+            Verdict::Differs,
+            "pgherd does not manage this database. Unless a role owns another one, it adds the role app with the database app.",
+        );
+    } else {
+        roles[0]["databases"] = json!([{"name": database}]);
+    }
     let secret = if owner == "app" {
         format!("the Secret {name}-app")
     } else {
@@ -41,13 +65,20 @@ pub(super) fn convert<'a>(source: &'a Source, all: &[Source], spec: &mut Value, 
         role.rename(new, &[("passwordSecret.name", PASSWORD)]);
     }
     if old.get("enableSuperuserAccess").take_if(true) {
-        convert_superuser(source, &mut roles);
+        convert_superuser(source, &mut roles, start);
     }
     for database in list_present(source.list_related(all, Kind::Database).into_iter().map(Source::spec).collect()) {
         convert_database(&database, &mut roles);
     }
+    if owner == "postgres" && start == Start::Empty && roles[0].at(PASSWORD).is_null() {
+        set(&mut roles[0], PASSWORD, format!("{name}-superuser-password"));
+        first.get("owner").note(
+            Verdict::NeedsYou,
+            format!("pgherd generates no password for the superuser. Create the Secret {name}-superuser-password with the key password."),
+        );
+    }
     set(spec, "roles", roles);
-    database
+    Application { database, owner }
 }
 
 /// Returns the ConfigMap with the scripts, if the Cluster has SQL in its spec.
@@ -60,7 +91,7 @@ pub(super) fn convert_initdb(source: &Source, spec: &mut Value, name: &str, data
     set(spec, "bootstrap.initdb", settings);
 
     let map_name = format!("{name}-initial-sql");
-    let data = convert_scripts(&initdb, spec, database, &map_name);
+    let data = scripts::convert(&initdb, spec, database, &map_name);
     let mut map = source.build_object("ConfigMap", &map_name, Value::Null);
     set(&mut map, "apiVersion", "v1");
     set(&mut map, "data", data);
@@ -68,10 +99,12 @@ pub(super) fn convert_initdb(source: &Source, spec: &mut Value, name: &str, data
 }
 
 /// pgherd generates no password for the superuser, and CloudNativePG deletes its own Secret together with the Cluster.
-fn convert_superuser(source: &Source, roles: &mut Vec<Value>) {
+fn convert_superuser(source: &Source, roles: &mut Vec<Value>, start: Start) {
     let old = source.spec();
     match old.get("superuserSecret.name").take_text() {
         Some(secret) => set(find_or_add(roles, "postgres"), PASSWORD, secret),
+        // It gets a copy of its present password.
+        None if start != Start::Empty => set(find_or_add(roles, "postgres"), "name", "postgres"),
         None => old.get("enableSuperuserAccess").note(
             Verdict::NeedsYou,
             "Put a password into a Secret, and add the role postgres with that passwordSecretRef.",
@@ -133,33 +166,4 @@ fn convert_locale(old: &Field<'_>, new: &mut Value) {
             old.get(field).take_if(locale);
         }
     }
-}
-
-/// Returns the data of the ConfigMap. CloudNativePG runs all of this SQL as the superuser.
-fn convert_scripts(initdb: &Field<'_>, spec: &mut Value, application: &str, map_name: &str) -> Value {
-    let mut data = Value::Null;
-    for (field, database) in [("postInitSQL", "postgres"), ("postInitApplicationSQL", application)] {
-        let mut add = |kind: &str, reference: Value| {
-            let name = format!("initial-{}", spec.items("scripts").len() + 1);
-            push(spec, "scripts", json!({"name": name, "database": database, "role": "postgres", kind: reference}));
-        };
-        let statements: Vec<&str> = initdb.get(field).items().iter().filter_map(Field::take_text).collect();
-        if !statements.is_empty() {
-            // The semicolon has its own line, because a statement may end with a comment.
-            set(&mut data, field, statements.join("\n;\n"));
-            add("configMapKeyRef", json!({"name": map_name, "key": field}));
-        }
-        for (list, kind) in [("secretRefs", "secretKeyRef"), ("configMapRefs", "configMapKeyRef")] {
-            for reference in initdb.get(&format!("{field}Refs.{list}")).items() {
-                add(kind, reference.take());
-            }
-        }
-    }
-    if spec.get("scripts").is_some() {
-        initdb.note(
-            Verdict::Differs,
-            "Its SQL is in spec.scripts. Remove these scripts if you bring over data in which they have run.",
-        );
-    }
-    data
 }

@@ -14,6 +14,7 @@ pub(super) enum Kind {
     Pooler,
     Database,
     ObjectStore,
+    ImageCatalog,
     /// Another kind of CloudNativePG.
     Unsupported,
     /// An object that CloudNativePG does not define, such as a Secret.
@@ -21,7 +22,7 @@ pub(super) enum Kind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(super) enum Verdict {
+pub(in crate::verbs) enum Verdict {
     NotNeeded,
     Differs,
     NeedsYou,
@@ -29,7 +30,7 @@ pub(super) enum Verdict {
 
 /// A note does not repeat the value of an untranslated field, because that may be a password.
 #[derive(Debug, PartialEq, Serialize)]
-pub(super) struct Note {
+pub(in crate::verbs) struct Note {
     pub verdict: Verdict,
     pub object: String,
     /// Empty if the note is about the whole object.
@@ -67,6 +68,7 @@ impl Source {
             (_, "Pooler") => Kind::Pooler,
             (_, "Database") => Kind::Database,
             (_, "ObjectStore") => Kind::ObjectStore,
+            (_, "ImageCatalog" | "ClusterImageCatalog") => Kind::ImageCatalog,
             _ => Kind::Unsupported,
         };
         let namespace = document.given("metadata.namespace").or(namespace).map(str::to_owned);
@@ -171,6 +173,9 @@ impl<'a> Field<'a> {
         let object = format!("{} {}", document.given("kind").unwrap_or("A document"), document.name());
         let note = Note { verdict, object, field: self.path.clone(), advice: advice.into() };
         let mut notes = self.source.notes.borrow_mut();
+        if verdict == Verdict::NeedsYou {
+            notes.retain(|known| known.verdict != Verdict::NotNeeded || known.field != note.field);
+        }
         if !notes.contains(&note) {
             notes.push(note);
         }
