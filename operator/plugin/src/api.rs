@@ -89,6 +89,14 @@ impl Api {
         }
     }
 
+    /// None if the object or its kind does not exist.
+    pub(crate) async fn find(&self, kind: Kind, name: &str) -> Result<Option<Value>> {
+        match self.send("get", kind, self.path(kind).get(name, &GetParams::default())?).await {
+            Err(Error::NotFound(_)) => Ok(None),
+            outcome => outcome.map(Some),
+        }
+    }
+
     /// The API server's time, in whole seconds. This machine's own clock may be wrong.
     pub(crate) async fn time(&self) -> Result<Option<Timestamp>> {
         let request = Request::new("").get("version", &GetParams::default())?;
@@ -108,10 +116,15 @@ impl Api {
     }
 
     /// Merges a patch into a cluster. Fails with [`Error::Conflict`] if the cluster has changed since it was read.
-    pub(crate) async fn patch(&self, cluster: &Value, mut patch: Value) -> Result<Value> {
-        patch["metadata"]["resourceVersion"] = cluster.at("metadata.resourceVersion").clone();
+    pub(crate) async fn patch(&self, cluster: &Value, patch: Value) -> Result<Value> {
+        self.patch_as(CLUSTERS, cluster, patch).await
+    }
+
+    /// The same for an object of any kind.
+    pub(crate) async fn patch_as(&self, kind: Kind, object: &Value, mut patch: Value) -> Result<Value> {
+        patch["metadata"]["resourceVersion"] = object.at("metadata.resourceVersion").clone();
         let options = PatchParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PatchParams::default() };
-        self.send("patch", CLUSTERS, self.path(CLUSTERS).patch(cluster.name(), &options, &Patch::Merge(patch))?).await
+        self.send("patch", kind, self.path(kind).patch(object.name(), &options, &Patch::Merge(patch))?).await
     }
 
     /// Fails with [`Error::Conflict`] if the object has changed since it was read.

@@ -4,8 +4,10 @@ mod check;
 mod dumps;
 mod hints;
 mod look;
+mod moving;
 #[cfg(test)]
 mod tests;
+mod top;
 mod undo;
 
 use std::{path::PathBuf, time::Duration};
@@ -17,6 +19,8 @@ pub(crate) use self::check::Check;
 pub(crate) use self::dumps::Dumps;
 pub(crate) use self::hints::find_hint;
 pub(crate) use self::look::{Before, Inclusion, Look};
+pub(crate) use self::moving::{MoveIn, TakeOver};
+pub(crate) use self::top::Top;
 pub(crate) use self::undo::Undo;
 
 const EXIT_CODES: &str = "Exit codes: 0 all is well, or done; 1 error; 2 wrong call; 3 needs you;
@@ -96,6 +100,9 @@ pub(crate) enum Verb {
     /// Explain what is wrong with a cluster, and which command helps
     #[command(after_help = "Example:\n  kubectl pgherd explain shop")]
     Explain(Named),
+    /// Show what the sessions do and wait for, now or in the last day
+    #[command(after_help = "Examples:\n  kubectl pgherd top shop\n  kubectl pgherd top shop --since 2h")]
+    Top(Top),
     /// List the last failovers, switchovers, restores, upgrades and undos
     #[command(after_help = "Example:\n  kubectl pgherd history shop")]
     History(Named),
@@ -105,6 +112,9 @@ pub(crate) enum Verb {
     /// Translate the manifests of CloudNativePG, without changing anything
     #[command(after_help = "Example:\n  kubectl pgherd convert -f shop.yaml")]
     Convert(Convert),
+    /// Move a cluster of CloudNativePG to pgherd, with a short pause of the writes
+    #[command(after_help = "Examples:\n  kubectl pgherd move-in shop --dry-run\n  kubectl pgherd move-in shop")]
+    MoveIn(MoveIn),
     /// Pack objects, Events and logs into a file, without secrets
     #[command(after_help = "Example:\n  kubectl pgherd report shop")]
     Report {
@@ -185,9 +195,15 @@ pub(crate) enum Verb {
     /// Undo a drop, a delete or an update while the cluster runs
     #[command(after_help = "Examples:\n  kubectl pgherd undo shop\n  kubectl pgherd undo shop 2:0/702F9E0 --dry-run")]
     Undo(Undo),
-    /// Compare the tables on both servers of a migration
+    /// Compare the tables and schemas on both servers of a migration
     #[command(after_help = "Example:\n  kubectl pgherd compare shop17")]
-    Compare(Named),
+    Compare {
+        #[command(flatten)]
+        cluster: Named,
+        /// Also exit with 3 if a schema or a grant differs, or a database stays behind
+        #[arg(long)]
+        strict: bool,
+    },
     /// Promote a standby cluster, after a disaster or in a planned move
     #[command(
         after_help = "Examples:\n  kubectl pgherd take-over shop --from-context south\n  kubectl pgherd take-over shop --control-data control.txt"
@@ -269,27 +285,6 @@ pub(crate) struct Restore {
     /// Make the copy even if pgherd finds a break in the WAL. It opens only if PostgreSQL reaches the target
     #[arg(long, conflicts_with = "in_place")]
     pub let_postgres_try: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct TakeOver {
-    #[command(flatten)]
-    pub change: Change,
-    /// After a disaster: the time that the standby must have reached [default: the time that it shows]
-    #[arg(long, value_name = "TIME", conflicts_with_all = ["handover", "from_context", "from_namespace"])]
-    pub reached: Option<String>,
-    /// A move from a running server: the output of pg_controldata for the stopped source, or - for standard input
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["reached", "handover", "from_context", "from_namespace"])]
-    pub control_data: Option<PathBuf>,
-    /// A regional switchover: the token in status.handover of a source that is retired already
-    #[arg(long, value_name = "TOKEN", conflicts_with_all = ["from_context", "from_namespace"])]
-    pub handover: Option<String>,
-    /// A regional switchover: first retire the source in this context of the kubeconfig
-    #[arg(long, value_name = "CONTEXT")]
-    pub from_context: Option<String>,
-    /// A regional switchover: first retire the source in this namespace [default: as for the standby]
-    #[arg(long, value_name = "NAMESPACE", value_parser = parse_name)]
-    pub from_namespace: Option<String>,
 }
 
 /// Names become part of URLs.

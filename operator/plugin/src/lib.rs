@@ -1,4 +1,4 @@
-//! `kubectl pgherd`. It reads statuses and asks the operator for changes. It never reads a Secret, and deletes nothing but the copy that `look` makes.
+//! `kubectl pgherd`. It reads statuses and asks the operator for changes. Only `move-in` reads Secrets. It deletes nothing but the copy that `look` makes.
 //!
 //! `diagnosis` judges a cluster and `screens` draws it; both are pure. `verbs` talks to the API server and the user.
 
@@ -87,6 +87,7 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
         Some(Verb::Explain(cluster)) => show::one(session.await?, &cluster.name, screens::explain).await,
         Some(Verb::Check(call)) => check::run(session.await?, call).await,
         Some(Verb::Convert(call)) => verbs::convert::run(cli, call),
+        Some(Verb::MoveIn(call)) => verbs::move_in::run(session.await?, call).await,
         Some(Verb::Report { cluster, file }) => report::run(session.await?, &cluster.name, file.as_deref()).await,
         Some(Verb::Psql { cluster, pod, arguments }) => {
             psql::run(session.await?, &cluster.name, pod.as_deref(), arguments).await
@@ -107,8 +108,9 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
         Some(Verb::Look(call)) => look::run(session.await?, call).await,
         Some(Verb::Undo(call)) => look::run(session.await?, &call.to_look()?).await,
         Some(Verb::Backups(cluster)) => verbs::backups::run(session.await?, &cluster.name).await,
+        Some(Verb::Top(call)) => verbs::top::run(session.await?, call).await,
         Some(Verb::History(cluster)) => verbs::history::run(session.await?, &cluster.name).await,
-        Some(Verb::Compare(cluster)) => verbs::compare::run(session.await?, &cluster.name).await,
+        Some(Verb::Compare { cluster, strict }) => verbs::compare::run(session.await?, &cluster.name, *strict).await,
         Some(Verb::ReplaceCa { change, finish }) => verbs::replace_ca::run(session.await?, change, *finish).await,
         Some(Verb::Restart(change)) => verbs::restart::run(session.await?, change).await,
         Some(Verb::TakeOver(call)) => take_over::run(session.await?, call).await,

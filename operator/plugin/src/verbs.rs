@@ -12,6 +12,7 @@ mod files;
 mod gitops;
 pub(crate) mod history;
 pub(crate) mod look;
+pub(crate) mod move_in;
 pub(crate) mod move_primary;
 pub(crate) mod psql;
 pub(crate) mod rebuild;
@@ -21,6 +22,7 @@ pub(crate) mod restart;
 pub(crate) mod restore;
 pub(crate) mod show;
 pub(crate) mod take_over;
+pub(crate) mod top;
 
 use serde_json::Value;
 

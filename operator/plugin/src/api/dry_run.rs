@@ -50,6 +50,16 @@ impl Api {
         self.exchange(request, body.to_string()).await
     }
 
+    /// Fails with [`Error::Refused`] if the API server would refuse the write. An object that exists already is no refusal.
+    pub(crate) async fn require_admission(&self, write: Write<'_>, object: &Value) -> Result<()> {
+        let Answer { code, body, .. } = self.dry_run(write, object).await?;
+        if (200..300).contains(&code) || body["reason"] == "AlreadyExists" {
+            return Ok(());
+        }
+        let (kind, name) = (object.text("kind"), object.name());
+        Err(Error::Refused(format!("Kubernetes would not let you write the {kind} {name}: {}", body.text("message"))))
+    }
+
     /// Reads the object that has the same kind and name.
     pub(crate) async fn look_up(&self, object: &Value) -> Result<Answer> {
         self.exchange(http::Request::get(format!("{}/{}", self.locate(object), object.name())), String::new()).await

@@ -1,12 +1,16 @@
 //! Keeps the plugin from changing a spec that Argo CD or Flux would change back.
 
+mod suspension;
+
 use serde_json::Value;
 
+pub(super) use self::suspension::require_suspended;
 use crate::{
     error::{Error, Result},
     json::Fields,
     request::Request,
     session::Session,
+    terminal,
 };
 
 /// Prints the patch and fails, if such a tool manages the cluster.
@@ -17,7 +21,22 @@ pub(super) fn refuse_if_managed(session: &Session, cluster: &Value, request: &Re
     Err(Error::Refused(format!("{tool} manages {name}, and could undo the change. Commit this patch instead.")))
 }
 
-fn find_gitops(cluster: &Value) -> Option<&'static str> {
+/// Shows what Git must have for this object, so that the next sync does not undo a change.
+pub(super) fn print_for_git(session: &Session, object: &Value, change: &Value) -> Result<()> {
+    let name = format!("{} {}/{}", object.text("kind"), object.text("metadata.namespace"), object.name());
+    session.say(&match find_gitops(object) {
+        Some(tool) => format!("Commit this for the {name}, before {tool} resumes:"),
+        None => format!("Put this into your manifest of the {name}:"),
+    })?;
+    let text = serde_saphyr::to_string(change)?;
+    if session.wants_json {
+        terminal::prompt(&text);
+        return Ok(());
+    }
+    terminal::print(&text)
+}
+
+pub(super) fn find_gitops(cluster: &Value) -> Option<&'static str> {
     let keys = ["metadata.labels", "metadata.annotations"].into_iter().filter_map(|path| cluster.at(path).as_object());
     let managers = cluster.items("metadata.managedFields").iter().map(|entry| entry.text("manager"));
     keys.flatten().map(|(key, _)| key.as_str()).chain(managers).find_map(|mark| match mark {

@@ -2,6 +2,7 @@
 
 mod checks;
 mod control_data;
+pub(super) mod foresight;
 mod losses;
 mod progress;
 mod proof;
@@ -9,46 +10,85 @@ mod token;
 
 use serde_json::{Value, json};
 
+pub(super) use self::progress::judge_promotion;
 use self::{
     checks::{check_pair, check_standby, describe_reached, find_reached},
     control_data::{follows_server, read_demand},
+    foresight::observe_findings,
     losses::{UNKNOWN_LOSSES, observe_losses},
-    progress::{judge_promotion, judge_retirement},
+    progress::judge_retirement,
     proof::prove_replay,
     token::{Stage, build_note, note_token},
 };
-use super::gitops::refuse_if_managed;
+use super::gitops::{find_gitops, print_for_git, refuse_if_managed, require_suspended};
 use crate::{
     api::{Api, CLUSTERS},
     cli::{Change, Connection, TakeOver},
     error::{Error, Result},
     exec::{EXEC, Instance},
     json::Fields,
-    request::{Demand, Request},
+    request::{Demand, PROMOTE, Request},
     session::Session,
     terminal, time, wait,
 };
 
 pub(crate) async fn run(session: &Session, call: &TakeOver) -> Result<i32> {
+    let standby = session.api.get(CLUSTERS, &call.change.name).await?;
+    if !call.change.dry_run {
+        return take_over(session, call, &standby).await;
+    }
+    // They are printed first, because the dry run itself ends at its first refusal.
+    let findings = observe_findings(session, call, &standby).await;
+    findings.print();
+    let code = take_over(session, call, &standby).await?;
+    match findings.refusals.len() {
+        count @ 1.. if call.strict => Err(Error::Refused(format!("the dry run has found {count} obstacle(s)."))),
+        _ => Ok(code),
+    }
+}
+
+async fn take_over(session: &Session, call: &TakeOver, standby: &Value) -> Result<i32> {
     let (change, now) = (&call.change, session.now());
-    let standby = session.api.get(CLUSTERS, &change.name).await?;
-    check_standby(&standby)?;
+    // An interrupted call may not have come so far.
+    if call.sync_suspended && standby.text("status.standby.phase") == "Promoted" {
+        print_promotion_for_git(session, standby)?;
+    }
+    check_standby(standby)?;
     let demand = match (&call.handover, &call.reached) {
-        (_, None) if call.control_data.is_some() || follows_server(&standby) => {
-            read_demand(&standby, call.control_data.as_deref())?
+        // The source still serves, so it has no control data to give.
+        (None, None)
+            if change.dry_run && follows_server(standby) && call.control_data.is_none() && !call.is_regional() =>
+        {
+            Demand::ControlData("CONTROL DATA".to_owned())
+        }
+        (_, None) if call.control_data.is_some() || follows_server(standby) => {
+            let demand = read_demand(standby, call.control_data.as_deref())?;
+            foresight::check_control_data(call, standby, &demand)?;
+            demand
         }
         (Some(token), _) => Demand::Handover(token.trim().to_owned()),
         (None, Some(text)) => Demand::Reached(time::parse_moment("--reached", "", text, &now)?),
-        (None, None) if call.from_context.is_some() || call.from_namespace.is_some() => {
-            return run_move(session, change, &standby, &connect_source(session, call).await?).await;
+        (None, None) if call.is_regional() => {
+            return run_move(session, call, standby, &connect_source(session, call).await?).await;
         }
-        (None, None) => Demand::Reached(find_reached(&standby)?),
+        (None, None) => Demand::Reached(find_reached(standby)?),
     };
     if change.dry_run {
-        return session.print_object(&Request::Promote(demand).build_patch(&standby));
+        return session.print_object(&Request::Promote(demand).build_patch(standby));
     }
-    confirm_promotion(session, change, &standby, &demand).await?;
-    finish(session, &promote(session, &standby, demand).await?)
+    confirm_promotion(session, call, standby, &demand).await?;
+    finish(session, call, &promote(session, standby, demand).await?)
+}
+
+/// Refuses a change that Argo CD or Flux could undo. `session` is the one that reaches the cluster.
+async fn check_sync(session: &Session, call: &TakeOver, cluster: &Value, request: &Request) -> Result<()> {
+    if call.sync_suspended {
+        return require_suspended(session, call.sync_context.as_deref(), cluster).await;
+    }
+    refuse_if_managed(session, cluster, request).map_err(|error| match error {
+        Error::Refused(why) => Error::Refused(format!("{why} Or suspend the sync, and add --sync-suspended.")),
+        other => other,
+    })
 }
 
 async fn connect_source(session: &Session, call: &TakeOver) -> Result<Session> {
@@ -59,11 +99,11 @@ async fn connect_source(session: &Session, call: &TakeOver) -> Result<Session> {
 }
 
 /// Everything that can be checked is checked before the source stops. A move that was interrupted goes on where it is.
-async fn run_move(session: &Session, change: &Change, standby: &Value, at_source: &Session) -> Result<i32> {
-    let source_api = &at_source.api;
+async fn run_move(session: &Session, call: &TakeOver, standby: &Value, at_source: &Session) -> Result<i32> {
+    let (change, source_api) = (&call.change, &at_source.api);
     let source = source_api.get(CLUSTERS, standby.text("spec.bootstrap.recovery.from.cluster")).await?;
     if source.given("status.handover").is_some() {
-        return resume_move(session, change, standby, source_api, &source).await;
+        return resume_move(session, call, standby, at_source, &source).await;
     }
     check_pair(&source, standby)?;
     let retire = Request::Retire { instances: source.number("spec.instances").unwrap_or_default() };
@@ -76,8 +116,8 @@ async fn run_move(session: &Session, change: &Change, standby: &Value, at_source
         let patches = json!({"source": retire.build_patch(&source), "standby": later.build_patch(standby)});
         return session.print_object(&patches);
     }
-    refuse_if_managed(session, &source, &retire)?;
-    refuse_if_managed(session, standby, &later)?;
+    check_sync(at_source, call, &source, &retire).await?;
+    check_sync(session, call, standby, &later).await?;
     source_api.require("patch", CLUSTERS, source.name()).await?;
     session.api.require("patch", CLUSTERS, &change.name).await?;
     // The primary of a source that is being retired may stop at any moment.
@@ -96,7 +136,7 @@ async fn run_move(session: &Session, change: &Change, standby: &Value, at_source
         }
         let judge = async |source: &Value| judge_retirement(source);
         let retired = wait::follow_in(session, source_api, CLUSTERS, source.name(), judge).await?;
-        hand_over(session, standby, source_api, &retired).await
+        hand_over(session, call, standby, source_api, &retired).await
     };
     wait::limit(session, all_steps).await
 }
@@ -104,18 +144,18 @@ async fn run_move(session: &Session, change: &Change, standby: &Value, at_source
 /// The source is retired already.
 async fn resume_move(
     session: &Session,
-    change: &Change,
+    call: &TakeOver,
     standby: &Value,
-    source_api: &Api,
+    at_source: &Session,
     source: &Value,
 ) -> Result<i32> {
     build_note(source, standby, Stage::Given)?;
     let demand = Demand::Handover(source.text("status.handover").to_owned());
-    if change.dry_run {
+    if call.change.dry_run {
         return session.print_object(&Request::Promote(demand).build_patch(standby));
     }
-    confirm_promotion(session, change, standby, &demand).await?;
-    hand_over(session, standby, source_api, source).await
+    confirm_promotion(session, call, standby, &demand).await?;
+    hand_over(session, call, standby, &at_source.api, source).await
 }
 
 /// None if the user may not run SQL there. A move works without that right, with weaker checks.
@@ -157,8 +197,9 @@ async fn confirm_move(
     terminal::confirm_loss(change, effect.trim_end()).await
 }
 
-async fn confirm_promotion(session: &Session, change: &Change, standby: &Value, demand: &Demand) -> Result<()> {
-    refuse_if_managed(session, standby, &Request::Promote(demand.clone()))?;
+async fn confirm_promotion(session: &Session, call: &TakeOver, standby: &Value, demand: &Demand) -> Result<()> {
+    let change = &call.change;
+    check_sync(session, call, standby, &Request::Promote(demand.clone())).await?;
     session.api.require("patch", CLUSTERS, &change.name).await?;
     let effect = match demand {
         Demand::Reached(_) if follows_server(standby) => {
@@ -178,7 +219,17 @@ async fn confirm_promotion(session: &Session, change: &Change, standby: &Value, 
 }
 
 /// Promotes the standby with the token of its retired source.
-async fn hand_over(session: &Session, standby: &Value, source_api: &Api, source: &Value) -> Result<i32> {
+async fn hand_over(
+    session: &Session,
+    call: &TakeOver,
+    standby: &Value,
+    source_api: &Api,
+    source: &Value,
+) -> Result<i32> {
+    // The source stays retired, whatever becomes of the promotion.
+    if call.sync_suspended && find_gitops(source).is_some() {
+        print_for_git(session, source, &Request::Retire { instances: 0 }.build_patch(source))?;
+    }
     note_token(source_api, source.name(), standby, Stage::Given).await?;
     let promoted = promote(session, standby, Demand::Handover(source.text("status.handover").to_owned())).await?;
     if let Err(error) = note_token(source_api, source.name(), standby, Stage::Used).await {
@@ -186,7 +237,7 @@ async fn hand_over(session: &Session, standby: &Value, source_api: &Api, source:
             "The regional switchover is complete, but the source could not be told that its token is used. {error}"
         ));
     }
-    finish(session, &promoted)
+    finish(session, call, &promoted)
 }
 
 /// Returns the cluster once it takes writes.
@@ -200,13 +251,29 @@ async fn promote(session: &Session, standby: &Value, demand: Demand) -> Result<V
     wait::follow(session, CLUSTERS, standby.name(), judge).await
 }
 
-fn finish(session: &Session, promoted: &Value) -> Result<i32> {
+fn finish(session: &Session, call: &TakeOver, promoted: &Value) -> Result<i32> {
     for difference in promoted.items("status.recovery.differences").iter().filter_map(Value::as_str) {
         terminal::warn(&format!("Note: {difference}."));
     }
-    session.say(&format!(
-        "Remove spec.bootstrap from the manifest of {}, which is no longer a standby.",
-        promoted.name()
-    ))?;
+    let name = promoted.name();
+    session.say(&match follows_server(promoted) {
+        true => format!(
+            "Keep spec.bootstrap of {name} and its Secret until the old server is deleted. pgherd warns you meanwhile if that \
+             server takes writes."
+        ),
+        false => format!("Remove spec.bootstrap from the manifest of {name}, which is no longer a standby."),
+    })?;
+    if call.sync_suspended {
+        print_promotion_for_git(session, promoted)?;
+    }
     session.finish(promoted)
+}
+
+/// `bootstrap` can't change after the promotion, so the API server would refuse a manifest without `promote`.
+fn print_promotion_for_git(session: &Session, promoted: &Value) -> Result<()> {
+    if promoted.at(PROMOTE).is_null() {
+        return Ok(());
+    }
+    let target = json!({"standby": {"promote": promoted.at(PROMOTE)}});
+    print_for_git(session, promoted, &json!({"spec": {"bootstrap": {"recovery": {"target": target}}}}))
 }

@@ -26,7 +26,7 @@ pub(super) fn judge_retirement(source: &Value) -> Result<Step> {
     judge_unfinished(source, Reason::RetirementBlocked)
 }
 
-pub(super) fn judge_promotion(standby: &Value, demand: &Demand, now: &Zoned) -> Result<Step> {
+pub(in crate::verbs) fn judge_promotion(standby: &Value, demand: &Demand, now: &Zoned) -> Result<Step> {
     let name = standby.name();
     match (standby.given("status.systemId"), find_state(standby)) {
         (Some(_), State::Writes) => Ok(Step::Done(match (demand, standby.time("status.standby.reachedTime")) {
