@@ -114,6 +114,51 @@ fn a_move_by_dump_expects_roles_that_exist_and_stops_at_other_errors() {
 
 #[test]
 #[ignore = "needs PostgreSQL"]
+fn a_dump_from_a_hosted_server_keeps_memberships_and_gives_no_role_a_new_right() {
+    let reader = Reader::new();
+    let old = Postgres::create(reader.folder.path(), "old", 1);
+    let host = format!("-h {} -p {}", old.sockets.display(), old.port);
+    old.sql("CREATE ROLE renamer SUPERUSER LOGIN");
+    reader.ask(&format!("{host} -U renamer"), "ALTER ROLE postgres RENAME TO rdsadmin");
+    let on_source = |sql| reader.ask(&format!("{host} -U rdsadmin"), sql);
+    on_source(
+        "CREATE ROLE postgres LOGIN CREATEROLE CREATEDB IN ROLE pg_read_server_files; ALTER DATABASE postgres OWNER TO postgres;
+        SET ROLE postgres; CREATE ROLE readers; CREATE ROLE web LOGIN IN ROLE readers; CREATE TABLE item AS SELECT 1 AS id;
+        GRANT SELECT ON item TO readers; ALTER TABLE item ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY; CREATE POLICY p ON item USING (true);
+        CREATE FUNCTION is_super() RETURNS bool SECURITY DEFINER RETURN (SELECT rolsuper FROM pg_roles WHERE rolname = current_user);
+        ALTER DATABASE postgres SET timezone = 'Asia/Tokyo'; RESET ROLE; ALTER ROLE web SET session_preload_libraries = safeupdate",
+    );
+    fs::copy(Path::new(DOCS).join("../examples/hosted/copy-by-dump.sh"), reader.folder.path().join("copy-by-dump.sh"))
+        .unwrap();
+    // Only the programs that kubectl starts reach the cluster.
+    let script = format!(
+        "kubectl() {{ while [ \"$1\" != -- ]; do shift; done; shift; PGHOST=$HERE PGPORT=$HERE_PORT \"$@\"; }}
+        export -f kubectl; export HERE=$PGHOST HERE_PORT=$PGPORT; PGHOST={} PGPORT={} copy-by-dump.sh shop postgres",
+        old.sockets.display(),
+        old.port
+    );
+    reader.fail(&script, "row-level security");
+    assert_eq!(
+        reader.ask("postgres", "SELECT count(*), to_regrole('web') FROM pg_database WHERE datname = 'main'"),
+        "0|"
+    );
+
+    on_source("ALTER TABLE item NO FORCE ROW LEVEL SECURITY");
+    let printed = reader.succeed(&script);
+    assert!(printed.ends_with("no password yet:\napp\nformer_postgres\nweb\n"), "{printed}");
+    assert_eq!(
+        reader.ask("-U web main", "SELECT id, is_super(), current_setting('timezone') FROM item"),
+        "1|f|Asia/Tokyo"
+    );
+    let powerful = "SELECT rolname FROM pg_roles WHERE rolname !~ '^pg_' AND (rolcreaterole OR pg_has_role(oid, 'pg_read_server_files', 'MEMBER'))";
+    assert_eq!(
+        reader.ask("main", &format!("{powerful}; SELECT count(*) FROM pg_stats WHERE tablename = 'item'")),
+        "postgres\n1"
+    );
+}
+
+#[test]
+#[ignore = "needs PostgreSQL"]
 fn a_dump_file_is_loaded_once_and_replaces_a_database_that_is_in_use() {
     let reader = Reader::new();
     reader.ask("app", &format!("{OWN_SCHEMAS}; {ORDERS}"));
