@@ -6,6 +6,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 helm lint --strict --quiet charts/pgherd charts/postgres-cluster
 e2e/checks/chart-values.sh
+e2e/checks/store-values.sh
 
 OUT=$(mktemp -d)
 trap 'rm -rf "$OUT"' EXIT
@@ -56,6 +57,9 @@ helm template shop charts/postgres-cluster --namespace default --set-string $sto
   --set $store.bucket=backups --set $store.credentialsSecretRef.name=minio \
   --set 'schedules.nightly.schedule=0 3 * * *' >"$OUT/cluster.yaml"
 helm template one charts/postgres-cluster --namespace default --set cluster.instances=1 >"$OUT/one.yaml"
+helm template backups charts/pgherd-store --namespace default --values examples/store/values.yaml --set monitoring.alertsEnabled=false >"$OUT/store.yaml"
+helm template backups charts/pgherd-store --namespace default --set existingClaim=old,existingKeysSecret=keys,existingTlsSecret=tls \
+  --set openshift=true >"$OUT/store-existing.yaml"
 for file in "$OUT"/*.yaml; do
   kubectl apply --dry-run=server -f "$file" >/dev/null
   echo "$(basename "$file"): $(grep -c '^kind:' "$file") objects accepted"

@@ -1,5 +1,6 @@
 # A small S3 store for trying pgherd: one pod of SeaweedFS, with TLS. Run install.sh, which creates the Secret `seaweedfs`,
-# applies this file, and creates the bucket. Don't keep real backups here, because they would be lost together with the Kubernetes cluster.
+# applies this file, and creates the bucket. Don't keep real backups here, because a power cut loses the newest ones.
+# Use the chart pgherd-store for real backups.
 apiVersion: v1
 kind: Service
 metadata:
