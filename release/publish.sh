@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # publish.sh : pushes pgherd's image and the charts, and writes the files of a release. It reads the environment:
 #   REGISTRY   host/path; gets the image. Log in with `docker login` first.
-#   CHARTS     host/path; gets the charts pgherd and postgres-cluster. By default REGISTRY/charts. Set it to REGISTRY where the registry
-#              allows only two path segments; that is the default on Docker Hub.
+#   CHARTS     host/path; gets the charts pgherd, postgres-cluster and pgherd-store. By default REGISTRY/charts. Set it to REGISTRY
+#              where the registry allows only two path segments; that is the default on Docker Hub.
 #   IMAGE_NAME the image's name in REGISTRY. By default pgherd, or pgherd-operator where the chart has that place.
 #   TAG        a version, by default Cargo.toml's. One that is published is never replaced.
 #   PLATFORMS  by default linux/amd64 linux/arm64 windows/amd64
@@ -40,7 +40,7 @@ validate_settings() {
   is_registry "$CHARTS" || die "CHARTS=$CHARTS is no registry: write it in lower case and without oci://, as registry.example.com/team"
   is_registry "$REPOSITORY" || die "IMAGE_NAME=$IMAGE_NAME is no name of an image: use a-z, 0-9, '.', '_' and '-'"
   case $REPOSITORY in
-    "$CHARTS/pgherd" | "$CHARTS/postgres-cluster") die "a chart would replace the image $REPOSITORY: choose another IMAGE_NAME or CHARTS" ;;
+    "$CHARTS/pgherd" | "$CHARTS/postgres-cluster" | "$CHARTS/pgherd-store") die "a chart would replace the image $REPOSITORY: choose another IMAGE_NAME or CHARTS" ;;
   esac
   [[ $TAG =~ ^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$ ]] || die "TAG=$TAG is no version, which charts need: try TAG=$VERSION-1"
 }
@@ -113,6 +113,7 @@ main() {
   # First, so that a registry which refuses the charts' place gets no image, and the run can be repeated with the same TAG.
   helm push "$OUT/postgres-cluster-$TAG.tgz" "oci://$CHARTS" ||
     die "$CHARTS refused the chart. Log in, or, if the registry allows only two path segments, add CHARTS=$REGISTRY"
+  helm push "$OUT/pgherd-store-$TAG.tgz" "oci://$CHARTS"
   buildah manifest push --quiet --all --digestfile "$OUT/image.digest" pgherd "docker://$REPOSITORY:$TAG"
   (cd "$OUT" && sha256sum -- * >"$FILES/SHA256SUMS" && cp -- * "$FILES/")
   helm push "$OUT/pgherd-$TAG.tgz" "oci://$CHARTS"

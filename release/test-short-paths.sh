@@ -52,10 +52,13 @@ install -D "$1" "$PROGRAMS/linux/$(dpkg --print-architecture)/pgherd"
 refused "add CHARTS=$REGISTRY"
 if ask team/pgherd/tags/list 2>/dev/null; then die "the run that failed has left an image"; fi
 refused "a chart would replace the image" CHARTS="$REGISTRY" IMAGE_NAME=pgherd
+refused "a chart would replace the image" CHARTS="$REGISTRY" IMAGE_NAME=pgherd-store
 
 CHARTS=$REGISTRY "$CHECKOUT/release/publish.sh"
 PATH=$PATH:$BIN helm template pgherd "oci://$REGISTRY/pgherd" --version $TAG --kube-version 1.33.0 >"$TMP/rendered.yaml"
 grep -qF "$REGISTRY/pgherd-operator:$TAG" "$TMP/rendered.yaml" || die "the chart names another image"
+PATH=$PATH:$BIN helm template backups "oci://$REGISTRY/pgherd-store" --version $TAG --kube-version 1.33.0 --set size=1Gi >"$TMP/rendered.yaml"
+grep -q 'exec versitygw' "$TMP/rendered.yaml" || die "the chart pgherd-store lacks its script"
 refused "choose another TAG" CHARTS="$REGISTRY"
 refused "pgherd-operator has $TAG already" CHARTS="127.0.0.1:$PORT/other" IMAGE_NAME=pgherd-operator
 echo "published to a registry with two path segments"
