@@ -40,7 +40,7 @@ pub(super) async fn delete_backup(
 
 /// False where the store has no room. That must not stop a deletion, which is what makes room.
 pub(crate) async fn put_unless_full(store: &ObjectStore, key: &str, content: Bytes) -> Result<bool, StoreError> {
-    match store.put(key, content).await {
+    match store.put_detecting_full(key, content).await {
         Err(error) if error.is_full() => {
             tracing::warn!(key, %error, "the store is full, so this small object is not written");
             Ok(false)

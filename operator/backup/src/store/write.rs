@@ -4,10 +4,33 @@ use bytes::Bytes;
 
 use super::{ObjectStore, PutOutcome, StoreError, backend::Notes};
 
+/// versitygw answers so if its volume has room for an object's content, but not for the object's metadata or folder.
+const MAY_MEAN_FULL: [&str; 2] = ["InternalError", "ExistingObjectIsDirectory"];
+/// This is more than the metadata and the folders of one object need.
+const ROOM_PROBE_BYTES: usize = 64 << 10;
+
 impl ObjectStore {
     /// Writes an object, replacing any other.
     pub async fn put(&self, key: &str, body: Bytes) -> Result<(), StoreError> {
         self.retry(|| self.backend.put(key, body.clone())).await
+    }
+
+    /// As [`ObjectStore::put`], for a caller that must know whether the store is full. After an answer that leaves this open, it tries
+    /// a larger object beside the key, and returns that error instead if it says so.
+    pub(crate) async fn put_detecting_full(&self, key: &str, body: Bytes) -> Result<(), StoreError> {
+        self.retry(|| async {
+            let written = self.backend.put(key, body.clone()).await;
+            if matches!(&written, Err(StoreError::Other { code, .. }) if MAY_MEAN_FULL.contains(&code.as_str())) {
+                let probe = format!("{}pgherd-check-room", &key[..key.rfind('/').map_or(0, |slash| slash + 1)]);
+                match self.backend.put(&probe, vec![0; ROOM_PROBE_BYTES].into()).await {
+                    Ok(()) => self.backend.delete(&probe).await?,
+                    Err(error) if error.is_full() => return Err(error),
+                    Err(error) => tracing::warn!(%error, "it is unknown whether the store is full"),
+                }
+            }
+            written
+        })
+        .await
     }
 
     /// Writes an object again that the caller has just written. So a bucket that forbids overwrites refuses a backup before its data is
