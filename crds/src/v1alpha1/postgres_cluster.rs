@@ -14,6 +14,7 @@ mod platform;
 mod pods;
 mod pooler;
 mod postgresql;
+mod primary;
 mod scripts;
 mod services;
 mod standby;
@@ -55,6 +56,7 @@ pub use self::{
         ActivityHistory, CacheWarming, ExtensionImage, HbaMethod, HbaRule, LogFormat, MemoryGuard, OutsideReplica,
         Postgresql, Tls, TlsMode,
     },
+    primary::{NodeFailures, PreferenceStatus, PrimaryPreference},
     scripts::{Script, ScriptRun, ScriptStatus},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     standby::{Promote, Standby, StandbyStatus},
@@ -209,6 +211,9 @@ pub struct PostgresClusterSpec {
     /// Limits on automatic failovers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failover: Option<Failover>,
+    /// The nodes on which the primary is preferred to run. A change restarts no instance. Default: no preference.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary: Option<PrimaryPreference>,
     /// When instances restart for a change that needs it. Default: at once, the replicas one by one and the primary last.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub updates: Option<Updates>,

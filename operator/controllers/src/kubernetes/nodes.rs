@@ -1,4 +1,4 @@
-//! Which nodes are being drained, or are down. Nodes belong to no namespace: an operator that may only work in some namespaces can't read
+//! Which nodes are being drained or are down, and their labels. Nodes belong to no namespace: an operator that may only work in some namespaces can't read
 //! them, and then nothing is known. It decides nothing.
 
 use std::{
@@ -48,7 +48,7 @@ impl Nodes {
         let denied = Arc::new(AtomicBool::new(false));
         let events = watcher(Api::<Node>::all(client.clone()), watch_config())
             .default_backoff()
-            // Only the name and the spec are read; the status is large and changes all the time.
+            // Only the name, the labels and the spec are read; the status is large and changes all the time.
             .modify(|node| {
                 node.managed_fields_mut().clear();
                 node.status = None;
@@ -60,6 +60,18 @@ impl Nodes {
             std::future::ready(())
         });
         (Self { store: reader, denied }, watch)
+    }
+
+    /// Whether the operator is known not to be allowed to read nodes.
+    #[must_use]
+    pub fn is_denied(&self) -> bool {
+        self.denied.load(Ordering::Relaxed)
+    }
+
+    /// The node without its status. None if it does not exist, or that can't be known.
+    #[must_use]
+    pub fn find(&self, name: &str) -> Option<Arc<Node>> {
+        self.store.get(&ObjectRef::new(name)).filter(|_| !self.is_denied())
     }
 
     /// Whether this node is known to be cordoned or being drained.
@@ -79,7 +91,7 @@ impl Nodes {
     #[must_use]
     pub fn draining(&self) -> Option<BTreeSet<String>> {
         let filled = matches!(self.store.wait_until_ready().now_or_never(), Some(Ok(())));
-        if !filled || self.denied.load(Ordering::Relaxed) {
+        if !filled || self.is_denied() {
             return None;
         }
         Some(self.store.state().iter().filter(|node| is_draining(node)).map(|node| node.name_any()).collect())

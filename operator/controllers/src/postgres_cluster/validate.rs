@@ -16,6 +16,7 @@ mod outside_replica;
 mod pods;
 mod pooler;
 mod postgresql;
+mod primary;
 mod problems;
 mod quantities;
 mod references;
@@ -55,6 +56,7 @@ pub use self::{
     monitoring::ValidatedMonitoring,
     network_policy::{Admitted, ValidatedNetworkPolicy},
     pooler::ValidatedPooler,
+    primary::ValidatedPreference,
     problems::Problem,
     references::References,
     restore::read_restore,
@@ -171,6 +173,7 @@ pub fn validate_cluster(
         tiny_sizes: quantities::find_tiny_sizes(spec),
         scheduling: validated_scheduling(spec),
         updates: updates::validate_updates(spec, &mut problems),
+        preference: primary::validate_preference(spec, &mut problems),
         rolled: find_rolled_fields(cluster),
         image_kept: image::explain_kept_image(cluster, images),
         is_put_back: false,

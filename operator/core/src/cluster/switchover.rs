@@ -47,6 +47,11 @@ pub enum SwitchoverCause {
         /// The number of instances asked for.
         instances: u32,
     },
+    /// The holder is not on a preferred node, and a replica is. See [`super::place`].
+    Preference {
+        /// The node of that replica.
+        node: String,
+    },
 }
 
 impl SwitchoverCause {
@@ -61,7 +66,9 @@ impl SwitchoverCause {
     pub fn warming_timeout_ms(&self) -> u64 {
         match self {
             Self::Drain { .. } => 10_000,
-            Self::Requested | Self::Update | Self::ClaimDeleted | Self::ScaleDown { .. } => 120_000,
+            Self::Requested | Self::Update | Self::ClaimDeleted | Self::ScaleDown { .. } | Self::Preference { .. } => {
+                120_000
+            }
         }
     }
 }
@@ -74,6 +81,7 @@ impl fmt::Display for SwitchoverCause {
             Self::Update => f.write_str("the instances restart, and the primary is the last"),
             Self::ClaimDeleted => f.write_str("a volume claim of the primary is being deleted"),
             Self::ScaleDown { instances } => write!(f, "the cluster is scaled down to {instances} instance(s)"),
+            Self::Preference { node } => write!(f, "the primary returns to the preferred node {node}"),
         }
     }
 }
@@ -87,6 +95,8 @@ pub struct SwitchoverInput<'a> {
     pub target: Option<&'a str>,
     /// Pods that must not become primary, each with the reason.
     pub barred: &'a BTreeMap<String, String>,
+    /// Pods on preferred nodes. They only win ties, and nothing waits for them.
+    pub preferred: &'a [String],
     /// For how long the request has been waiting, in milliseconds.
     pub waited_ms: u64,
     /// After how long it is refused; None to wait for ever.
@@ -201,7 +211,8 @@ fn choose(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatus
     }
 }
 
-/// The replica that keeps the most logical slots, and then the one with the least to replay; of those that are about level, the lowest ordinal.
+/// The replica that keeps the most logical slots, and then the one with the least to replay; of those that are about level, a preferred
+/// one, and then the lowest ordinal.
 fn best(
     input: &SwitchoverInput<'_>,
     holder: &Holder,
@@ -220,7 +231,9 @@ fn best(
     }
     // The sort keeps the order of names within one step of lag.
     let rank = |pod: &str| find_status(input.view, pod).map(|replica| rank_by_copies(primary, replica));
-    found.sort_by_key(|(pod, lag)| (rank(pod), is_stalled(input.view, pod), lag / SAME_LAG));
+    found.sort_by_key(|(pod, lag)| {
+        (rank(pod), is_stalled(input.view, pod), lag / SAME_LAG, !input.preferred.contains(pod))
+    });
     match (found.into_iter().next(), waiting.is_empty()) {
         (Some(candidate), _) => Ok(candidate),
         (None, false) => Err(Unfit::Yet(waiting.join("; "))),

@@ -1,5 +1,7 @@
 //! Planned changes of the primary, forced promotions and the W of mode `Preferred`, by example and by properties.
 
+mod place;
+
 use std::collections::BTreeMap;
 
 use pgherd_core::{
@@ -65,6 +67,7 @@ struct Scene {
     register: Register,
     pods: Pods,
     barred: BTreeMap<String, String>,
+    preferred: Vec<String>,
     waited_ms: u64,
 }
 
@@ -82,7 +85,7 @@ impl Scene {
             Register { term: Term(2), seal_term: Term(2), holder: Some(holder), quorum, ..Register::default() };
         let view = |ordinal| Pod { uid: format!("u{ordinal}"), status: Some(status(ordinal)) };
         let pods = (0..instances).map(|ordinal| (format!("c-{ordinal}"), view(ordinal))).collect();
-        Self { register, pods, barred: BTreeMap::new(), waited_ms: 0 }
+        Self { register, pods, barred: BTreeMap::new(), preferred: Vec::new(), waited_ms: 0 }
     }
 
     fn change(&mut self, ordinal: u32, change: impl FnOnce(&mut InstanceStatus)) {
@@ -100,6 +103,7 @@ impl Scene {
             view: &view(&self.register, &self.pods),
             target,
             barred: &self.barred,
+            preferred: &self.preferred,
             waited_ms: self.waited_ms,
             time_limit_ms: Some(TIMEOUT_MS),
             awaits_slot_copies: SwitchoverCause::Requested.awaits_slot_copies(),
@@ -112,6 +116,7 @@ impl Scene {
             view: &view(&self.register, &self.pods),
             target: None,
             barred: &self.barred,
+            preferred: &self.preferred,
             waited_ms: self.waited_ms,
             time_limit_ms: None,
             awaits_slot_copies: cause.awaits_slot_copies(),

@@ -3,7 +3,9 @@
 use jiff::Zoned;
 use pgherd_crds::{
     Reason,
-    v1alpha1::conditions::{BACKUP_HEALTHY, POOLER_SECURE, RESOURCES_REQUESTED, SCHEDULES_HEALTHY},
+    v1alpha1::conditions::{
+        BACKUP_HEALTHY, COMMITS_SPAN_ZONES, POOLER_SECURE, PRIMARY_PLACED, RESOURCES_REQUESTED, SCHEDULES_HEALTHY,
+    },
 };
 use serde_json::Value;
 
@@ -18,6 +20,8 @@ pub(super) fn find_hints(cluster: &Value, now: &Zoned) -> Vec<Trouble> {
     let kills = kinds.into_iter().filter_map(|(field, reason)| find_last_kill(cluster, field, reason, now));
     let conditions = [
         cluster.condition(POOLER_SECURE, "False"),
+        cluster.condition(PRIMARY_PLACED, "False"),
+        cluster.condition(COMMITS_SPAN_ZONES, "False"),
         find_missing_store(cluster),
         cluster.condition(RESOURCES_REQUESTED, "False"),
     ];

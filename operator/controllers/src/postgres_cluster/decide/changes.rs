@@ -7,6 +7,7 @@ mod first_pod;
 pub mod hibernation;
 mod in_place;
 mod memory;
+mod place;
 mod plan;
 mod rebuild;
 pub mod restore;
@@ -18,6 +19,7 @@ pub mod upgrade;
 pub use self::{
     in_place::{Check, Question},
     memory::{Answered, ChangesMemory, WarmingWait},
+    place::Placement,
     plan::{PlannedAction, PlannedChanges},
     rollout::{PodResize, PodRestart},
     switchover::{Answer, Request, SwitchoverStep},

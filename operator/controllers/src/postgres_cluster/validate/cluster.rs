@@ -150,6 +150,8 @@ pub struct ValidatedCluster {
     pub tiny_sizes: Vec<String>,
     /// Where instances may run.
     pub scheduling: Scheduling,
+    /// Where the primary is preferred to run.
+    pub preference: Option<super::ValidatedPreference>,
     /// The data is to be brought to another major version.
     pub upgrade: Option<PendingUpgrade>,
     /// When instances may restart for a change.

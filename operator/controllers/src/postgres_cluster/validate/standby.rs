@@ -81,6 +81,7 @@ pub(super) fn list_waiting_fields(cluster: &PostgresCluster) -> Vec<&'static str
         ("spec.services.maxReplicaLag", spec.services.as_ref().is_some_and(|it| it.max_replica_lag.is_some())),
         ("spec.backup.mirror", spec.backup.as_ref().is_some_and(|it| it.mirror.is_some())),
         ("spec.migration", spec.migration.is_some()),
+        ("spec.primary", spec.primary.is_some()),
     ];
     fields.into_iter().filter(|(_, is_set)| *is_set && cluster.is_standby()).map(|(field, _)| field).collect()
 }

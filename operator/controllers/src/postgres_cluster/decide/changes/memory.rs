@@ -5,7 +5,7 @@ use pgherd_core::{
     cluster::{register::Term, restore::RestoreRequest},
 };
 
-use super::rollout::RolloutMemory;
+use super::{place::PlaceMemory, rollout::RolloutMemory};
 use crate::clock::Now;
 
 /// An answer holds for so long, in milliseconds; then it is asked again.
@@ -28,6 +28,8 @@ pub struct ChangesMemory {
     pub waking_since_ms: Option<u64>,
     /// Of a change that instances restart for.
     pub rollout: RolloutMemory,
+    /// Of the preferred place of the primary.
+    pub place: PlaceMemory,
     /// What an instance said to a restore in place.
     pub restore: Option<Answered<RestoreRequest, RestoreAnswer>>,
     /// What the primary said to an upgrade to a major version.

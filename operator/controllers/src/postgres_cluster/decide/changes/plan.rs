@@ -3,7 +3,7 @@
 use pgherd_core::cluster::changes::Turn;
 use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, RolloutStatus, SwitchoverStatus, UpgradeStatus};
 
-use super::{Answer, Check, PodResize, PodRestart, Request, SwitchoverStep};
+use super::{Answer, Check, PodResize, PodRestart, Request, SwitchoverStep, place::PlannedPlace};
 
 /// How far they have come.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -14,6 +14,8 @@ pub struct PlannedChanges {
     pub turn: Turn,
     /// What became of a planned change of the primary, where there is something new to say.
     pub switchover: Option<SwitchoverStatus>,
+    /// What comes of `spec.primary`. None without it, and where nothing can be said now.
+    pub place: Option<PlannedPlace>,
     /// How far a change has come that instances restart for; None where nothing can be said now.
     pub rollout: Option<RolloutStatus>,
     /// Only the primary still has to restart for the rollout.

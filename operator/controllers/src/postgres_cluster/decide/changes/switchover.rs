@@ -1,5 +1,5 @@
-//! Planned changes of the primary: because somebody asked, because its node is being drained or its volume claim deleted, or
-//! because the cluster is scaled down below it. Pure; whether a change may begin is decided in `pgherd_core`.
+//! Planned changes of the primary: because somebody asked, because its node is being drained or its volume claim deleted,
+//! because the cluster is scaled down below it, or because another node is preferred. Pure; whether a change may begin is decided in `pgherd_core`.
 //!
 //! A request is an annotation. It is dropped once the register holds the handover, or once it was refused: what follows
 //! comes from the register alone, so that a manifest that is applied again repeats nothing.
@@ -24,12 +24,14 @@ use pgherd_crds::{
     v1alpha1::postgres_cluster::{CacheWarming, SwitchoverPhase, SwitchoverStatus},
 };
 
-use super::{Action, ChangesMemory, Plan, PlanInput, PlannedAction, WarmingWait};
+use super::{Action, ChangesMemory, Plan, PlanInput, PlannedAction, PlannedChanges, WarmingWait, place};
 use crate::postgres_cluster::observe::ObservedPod;
 
 /// A node that is to be drained while no replica can take over is let go after this many milliseconds: managed services
 /// give up on a drain after a quarter of an hour or more.
 const DRAIN_BLOCKED_MS: u64 = 600_000;
+/// A user's switchover waits at most this many milliseconds until the status shows it.
+const RECORD_TIMEOUT_MS: u64 = 5_000;
 /// The value of the annotation that leaves the choice to the operator.
 const ANY: &str = "any";
 
@@ -97,7 +99,9 @@ pub(super) fn plan_switchover(input: &PlanInput<'_>, memory: &mut ChangesMemory,
         plan.changes.answers.extend(answer_while_busy(input));
     }
     let idle = plan.action == Action::Nothing && plan.stalled.is_none();
-    let wish = if busy { None } else { find_wish(input, plan.changes.updates_primary) };
+    plan.changes.place = place::plan_place(input, &barred(input), &mut memory.place, plan);
+    let wish = if busy { None } else { find_wish(input, &plan.changes) };
+    let is_return = wish.as_ref().is_some_and(|wish| matches!(wish.cause, SwitchoverCause::Preference { .. }));
     plan.changes.protect_primary = protects(input, memory, wish.as_ref());
     match wish {
         Some(wish) if idle => plan_wish(input, wish, memory, plan),
@@ -107,6 +111,7 @@ pub(super) fn plan_switchover(input: &PlanInput<'_>, memory: &mut ChangesMemory,
     if busy && idle {
         plan_open_switchover(input, memory, plan);
     }
+    place::note_step(input, is_return, &mut memory.place, plan);
 }
 
 /// The register asks the holder to stop, and it has not yet.
@@ -142,7 +147,7 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mu
 }
 
 /// What calls for another primary: first what somebody asked for.
-fn find_wish(input: &PlanInput<'_>, updates_primary: bool) -> Option<Wish> {
+fn find_wish(input: &PlanInput<'_>, changes: &PlannedChanges) -> Option<Wish> {
     let holder = input.view.register.holder.as_ref()?;
     if let Some(value) = &input.cluster.requests.switchover {
         let target = (!value.eq_ignore_ascii_case(ANY)).then(|| value.clone());
@@ -163,7 +168,11 @@ fn find_wish(input: &PlanInput<'_>, updates_primary: bool) -> Option<Wish> {
     if !lasts(input.observed.holder_pod()?) && input.observed.pods.iter().any(lasts) {
         return by_itself(SwitchoverCause::ClaimDeleted);
     }
-    if updates_primary { by_itself(SwitchoverCause::Update) } else { None }
+    if changes.updates_primary {
+        return by_itself(SwitchoverCause::Update);
+    }
+    let target = changes.place.as_ref()?.find_target()?.clone();
+    Some(Wish { cause: SwitchoverCause::Preference { node: target.node }, target: Some(target.pod), request: None })
 }
 
 /// Pods that must not become primary, each with the reason.
@@ -187,13 +196,16 @@ fn barred(input: &PlanInput<'_>) -> BTreeMap<String, String> {
 
 fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan: &mut Plan) {
     let waited_ms = memory.waited_ms(&format!("{} {:?}", wish.cause, wish.target), input.now);
-    let barred = barred(input);
+    if wish.request.is_some() && waited_ms < RECORD_TIMEOUT_MS && place::is_request_unrecorded(input) {
+        return;
+    }
     // The time for warming must not be the reason why a request is refused.
     let time_limit_ms = TIMEOUT_MS + if memory.warming.is_some() { wish.cause.warming_timeout_ms() } else { 0 };
     let verdict = decide_switchover(&SwitchoverInput {
         view: input.view,
         target: wish.target.as_deref(),
-        barred: &barred,
+        barred: &barred(input),
+        preferred: plan.changes.place.as_ref().map(|place| place.preferred.as_slice()).unwrap_or_default(),
         waited_ms,
         time_limit_ms: wish.request.is_some().then_some(time_limit_ms),
         awaits_slot_copies: wish.cause.awaits_slot_copies(),

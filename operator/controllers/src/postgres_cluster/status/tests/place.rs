@@ -1,0 +1,58 @@
+//! What the status says about the place of the primary.
+
+use super::*;
+use crate::postgres_cluster::{decide::decide, observe::places::Place};
+
+const PREFERRING: &str = "{instances: 3, storage: {size: 1Gi}, primary: {preferredNodeSelector: {zone: a}}}";
+
+/// A settled cluster whose instances are in these zones. The zone `a` is preferred.
+fn in_zones(spec: &str, zones: [&str; 3]) -> Round {
+    let mut round = Round::new(spec, settled(at(1), "1", validated(spec).acks));
+    let place = |zone: &str| Place { zone: Some(zone.to_owned()), is_preferred: zone == "a" };
+    round.observed.places.nodes = (0..).zip(zones).map(|(node, zone)| (format!("node-{node}"), place(zone))).collect();
+    round.plan = decide(&round.cluster, &round.observed, &mut round.memory, at(1));
+    round
+}
+
+#[test]
+fn the_status_says_why_the_primary_is_elsewhere_and_asks_for_no_attention() {
+    for (zones, reason, ending) in [
+        (["a", "b", "c"], "OnPreferredNode", "the primary is on node node-0, which has zone=a"),
+        (["b", "b", "c"], "NoPreferredInstance", "no instance runs on a node with zone=a"),
+        (["b", "c", "a"], "ReturnPending", "it returns when shop-2 has streamed for 5m without a break"),
+    ] {
+        let (status, usual) = (in_zones(PREFERRING, zones).status(), in_zones(MINIMAL, zones).status());
+        let placed = condition(&status, "PrimaryPlaced");
+        assert!(placed.reason == reason && placed.message.ends_with(ending), "{placed:?}");
+        assert_eq!((&status.attention, value(&status, "Ready")), (&usual.attention, value(&usual, "Ready")));
+        assert_eq!((usual.condition("PrimaryPlaced"), &usual.preference), (None, &None));
+    }
+}
+
+#[test]
+fn the_record_outlasts_a_round_without_a_decision_but_not_the_field() {
+    let mut round = in_zones(PREFERRING, ["b", "c", "a"]);
+    let record = round.next().preference;
+    assert!(record.is_some());
+    round.plan = Plan::default();
+    assert_eq!(round.next().preference, record);
+    (round.cluster.preference, round.cluster.is_stand_in) = (None, true);
+    assert_eq!(round.next().preference, record);
+    round.cluster.is_stand_in = false;
+    assert_eq!(round.next().preference, None);
+}
+
+#[test]
+fn a_synchronous_cluster_gets_a_hint_if_the_zone_of_its_primary_can_confirm_commits_alone() {
+    for (spec, zones, expected) in [
+        (REQUIRED, ["a", "a", "b"], true),
+        (REQUIRED, ["b", "a", "a"], false),
+        (REQUIRED, ["a", "a", "a"], false),
+        (MINIMAL, ["a", "a", "b"], false),
+    ] {
+        let mut round = in_zones(spec, zones);
+        assert_eq!(round.next().condition("CommitsSpanZones").is_some(), expected, "{spec} {zones:?}");
+        round.observed.pods.remove(1);
+        assert_eq!(round.next().condition("CommitsSpanZones").is_some(), expected, "while a pod is replaced");
+    }
+}
