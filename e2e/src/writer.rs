@@ -77,6 +77,15 @@ impl WriterPod {
         Self::start_from(client, namespace, cluster, "none", &MANIFEST.replace(HOST, &target)).await
     }
 
+    /// As [`Self::start_for_two`], for these hosts with commas between them. The login and the CAs are in the Secret `<login>-app`.
+    ///
+    /// # Errors
+    /// As [`Self::start`].
+    pub async fn start_for_hosts(client: &Client, namespace: &str, login: &str, hosts: &str) -> Result<Self> {
+        let target = format!("\"{hosts}\", --interval-ms=20");
+        Self::start_from(client, namespace, login, "none", &MANIFEST.replace(HOST, &target)).await
+    }
+
     async fn start_from(client: &Client, namespace: &str, cluster: &str, avoid_node: &str, text: &str) -> Result<Self> {
         let manifest =
             text.replace("CLUSTER", cluster).replace("NAMESPACE", namespace).replace("AVOID_NODE", avoid_node);

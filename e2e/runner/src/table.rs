@@ -115,6 +115,7 @@ fn with_servers() -> Vec<Part> {
         served("servers-long", &[Release], 25, SERVERS, &format!("({servers}) - ({MAIN_MODULES})")).reading_pages(),
         served("postgres-17", &[Release], 3, SERVERS, with_17).with("postgres-17.sh"),
         served("serving-17", &[Release], 10, ALL_OF_AGENT, "binary(=agent) & test(serving::)").with("postgres-17.sh"),
+        served("migrations-17", &[Release], 8, ALL_OF_AGENT, "binary(=agent) & test(/^migrations::/)").with("agent-postgres.sh 17"),
         served("lives", &[Release], 5, ALL_OF_AGENT, "binary(=agent) & test(/^lives::/)").with("postgres-17.sh").variable("PGHERD_LIVES", "10"),
         served("released", &[Release], 4, ALL_OF_BACKUPS, released).needs("samples").on(Shared)
             .with("released.sh").with("postgres-17.sh"),
@@ -129,6 +130,8 @@ fn with_servers() -> Vec<Part> {
         other_store("seaweedfs", 15, "store.sh seaweedfs"),
         other_store("azurite", 25, "store.sh azurite"),
         other_store("google", 15, "store.sh google"),
+        command("store-power-cut", &[Release], 2, "e2e/checks/store-power-cut.sh"),
+        command("store-full", &[Release], 1, "e2e/checks/store-full.sh").needs("test-programs"),
         served("postgres-16", &[Release], 30, SERVERS, &with_16).with("conda-postgres.sh 16"),
         served("postgres-18", &[Release], 3, ("--lib --test agent", Included), with_18).with("conda-postgres.sh 18"),
         wal_of_version("wal-15", "version.sh 15"),
@@ -145,7 +148,7 @@ fn on_kubernetes() -> Vec<Part> {
     let manual = "test(/^together::manual::/)";
     // The first needs a feature gate of the API server, the second the nodes' folders, and the others a way from the pods to the test.
     let embedded = "test(/^together::(job_pods::a_container_beside_|platforms::volumes::a_test_restore_|azure::|google::)/)";
-    let others = format!("not ({main} | {manual} | {embedded} | test(/^(gitops|together::version_19)::/) | test(/::on_request_/))");
+    let others = format!("not ({main} | {manual} | {embedded} | test(/^(gitops|alone::cloudnative_pg|together::version_19)::/) | test(/::on_request_/))");
     let each_version = format!("{main} | test(/^alone::create::/)
         | test(/^together::(restore_in_place|restore_on_create|incremental|verification|scripts)::/)");
     let to_19 = "test(/^together::version_19::/) | test(/^together::extensions::a_vector_/)";
@@ -156,9 +159,11 @@ fn on_kubernetes() -> Vec<Part> {
         e2e("manual", &[Release], 5, LOCAL, manual).needs("load-former load-pgvector").reading_pages(),
         command("crds", &[Release], 2, "make crds-e2e").needs("cluster-up").on(Shared),
         command("foreign", &[Release], 1, "e2e/checks/foreign.sh").needs("cluster-up").with(LOCAL).on(Shared),
+        command("store-chart", &[Release], 8, "e2e/checks/store-chart.sh").needs("test-cluster").with(EMBEDDED).on(Shared),
         e2e("e2e", &[Release], 100, LOCAL, &others).needs(ALL_IMAGES),
         e2e("e2e-embedded", &[Release], 6, EMBEDDED, embedded).needs("stores"),
         e2e("gitops", &[Release], 15, LOCAL, "test(/^gitops::/)").needs("load-pooler").with("argocd.sh"),
+        e2e("cloudnative-pg", &[Release], 8, LOCAL, "test(/^alone::cloudnative_pg::/)").with("cloudnative-pg.sh"),
         e2e("e2e-15", &[Release], 15, LOCAL, &each_version).variable(VERSION, "15").needs("load-pooler"),
         e2e("e2e-16", &[Release], 5, LOCAL, main).variable(VERSION, "16"),
         e2e("e2e-18", &[Release], 15, LOCAL, &each_version).variable(VERSION, "18").needs("load-pooler"),
@@ -201,7 +206,7 @@ fn by_hand() -> Vec<Part> {
         - test(/(^|::)(copy_data_comes_through|any_input_comes_back|any_run_of_chunks|whatever_the_pieces)/)
         - test(/(^|::)(files_come_back|chunks_put_together|an_archive_comes_back|the_parts_of_a_file)/)";
     vec![
-        e2e("e2e-by-name", BY_HAND, 3, LOCAL, "not (test(/^gitops::/) | test(/::on_request_/))").needs("load-former load-pgvector load-pooler"),
+        e2e("e2e-by-name", BY_HAND, 3, LOCAL, "not (test(/^(gitops|alone::cloudnative_pg)::/) | test(/::on_request_/))").needs("load-former load-pgvector load-pooler"),
         suite("fuzz", BY_HAND, 30, ("--tests --test streams", LeftOut), fuzz).options("--profile fuzz"),
     ]
 }
