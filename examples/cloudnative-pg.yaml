@@ -1,4 +1,5 @@
 # A cluster of CloudNativePG, on which you can try `kubectl pgherd convert -f examples/cloudnative-pg.yaml`. Apply the result, and not this file.
+# If CloudNativePG runs this cluster, `kubectl pgherd move-in shop` moves it with its data.
 apiVersion: postgresql.cnpg.io/v1
 kind: Cluster
 metadata:
