@@ -47,7 +47,7 @@ pub fn program(name: &str) -> Command {
 /// The major version of PostgreSQL's programs.
 pub fn major_version() -> u32 {
     let text = String::from_utf8(run(program("postgres").arg("--version")).stdout).unwrap();
-    text.split([' ', '.']).find_map(|word| word.parse().ok()).unwrap()
+    text.split(|letter: char| !letter.is_ascii_digit()).find_map(|word| word.parse().ok()).unwrap()
 }
 
 /// Runs a command that must succeed.
