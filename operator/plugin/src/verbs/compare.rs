@@ -51,7 +51,8 @@ pub(crate) async fn run(session: &Session, name: &str, is_strict: bool) -> Resul
             .print_object(&json!({"cluster": name, "tables": tables, "schemas": schemas, "leftBehind": left_behind}))?;
     }
     let counts_rest = is_strict && strict_code != DONE && code != NEEDS_YOU;
-    session.say(&format!("{sentence}\n{more}")).map(|()| if counts_rest { strict_code } else { code })
+    std::iter::once(&sentence).chain(&more).try_for_each(|line| session.say(line))?;
+    Ok(if counts_rest { strict_code } else { code })
 }
 
 /// None if the primary's program does not know this command.
@@ -122,24 +123,26 @@ fn summarize(tables: &[ComparedTable]) -> (String, i32) {
 }
 
 /// The lines about all except the rows, and their exit code with `--strict`.
-fn summarize_rest(found: &Findings) -> (String, i32) {
+fn summarize_rest(found: &Findings) -> (Vec<String>, i32) {
     if found.schemas.is_empty() {
         let why = "The schemas were not compared, because the instances run a pgherd before 0.11.0.";
-        return (why.to_owned(), PARTLY_CHECKED);
+        return (vec![why.to_owned()], PARTLY_CHECKED);
     }
-    let list = |title: String, names: &[String]| {
-        let names: Vec<String> = names.iter().map(|name| name.replace(char::is_control, "?")).collect();
-        (!names.is_empty()).then(|| format!("{title}:\n  {}", names.join("\n  ")))
-    };
-    let of_schema =
-        |(database, names): (&String, &Vec<String>)| list(format!("The schema of {database} differs"), names);
-    let mut lines: Vec<String> = found.schemas.iter().filter_map(of_schema).collect();
+    // The owner of an object chooses its name, which must not control the terminal.
+    let clean = |name: &str| name.replace(char::is_control, "?");
+    let mut lines = Vec::new();
+    for (database, objects) in found.schemas.iter().filter(|(_, objects)| !objects.is_empty()) {
+        lines.push(format!("The schema of {} differs:", clean(database)));
+        lines.extend(objects.iter().map(|object| format!("- {}", clean(object))));
+    }
     let code = if lines.is_empty() && found.left_behind.is_empty() { DONE } else { NEEDS_YOU };
     if lines.is_empty() {
         lines.push("The schemas and grants are equal.".to_owned());
     }
-    lines.extend(list("These databases stay behind".to_owned(), &found.left_behind));
-    (lines.join("\n"), code)
+    if !found.left_behind.is_empty() {
+        lines.push(format!("These databases stay behind: {}.", clean(&found.left_behind.join(", "))));
+    }
+    (lines, code)
 }
 
 #[cfg(test)]
@@ -151,9 +154,9 @@ mod tests {
         let mut found = Findings::default();
         assert_eq!(summarize_rest(&found).1, PARTLY_CHECKED);
         found.schemas.insert("shop".to_owned(), Vec::new());
-        assert_eq!(summarize_rest(&found), ("The schemas and grants are equal.".to_owned(), DONE));
+        assert_eq!(summarize_rest(&found), (vec!["The schemas and grants are equal.".to_owned()], DONE));
         found.left_behind.push("postgres".to_owned());
-        let (text, code) = summarize_rest(&found);
-        assert_eq!((text.lines().last(), code), (Some("  postgres"), NEEDS_YOU));
+        let (lines, code) = summarize_rest(&found);
+        assert_eq!((lines[1].as_str(), code), ("These databases stay behind: postgres.", NEEDS_YOU));
     }
 }

@@ -207,6 +207,8 @@ fn normalize(value: &str) -> &str {
     match value {
         "Etc/UTC" | "GMT" => "UTC",
         "POSIX" | "C.UTF-8" | "C.utf8" => "C",
+        // `timezone_abbreviations` gets its default only after the start.
+        "Default" => "",
         "iso, mdy" => "ISO, MDY",
         other => other,
     }
