@@ -12,6 +12,8 @@ use tokio::time::{Instant, sleep};
 use crate::{
     archive::check_archive,
     data::DataDir,
+    faults::Planned,
+    preference::await_place,
     scope::elapsed,
     store::ordinal_of,
     trace::note,
@@ -62,7 +64,7 @@ pub(crate) async fn await_ready(world: &World, time_limit: Duration) -> bool {
 }
 
 /// Everything.
-pub(crate) async fn after_healing(world: &Arc<World>) {
+pub(crate) async fn after_healing(world: &Arc<World>, faults: &[Planned]) {
     let healed_at = elapsed();
     let spec = world.cluster().unwrap()["spec"].take();
     let within = HEAL_TIMEOUT + if is_impossible(&spec) { GIVES_UP_WITHIN } else { Duration::ZERO };
@@ -83,6 +85,7 @@ pub(crate) async fn after_healing(world: &Arc<World>) {
         }
         sleep(Duration::from_millis(500)).await;
     }
+    await_place(world, faults).await;
     check_settled(world).await;
     world.quiet.store(true, Ordering::SeqCst);
     // What is on its way arrives.

@@ -14,6 +14,7 @@ use tokio::{sync::watch, time::sleep};
 use crate::{
     commits::excuse_volume,
     instance::Instance,
+    preference::HOSTNAME_LABEL,
     scope::{API, elapsed, node_name, node_of, wall},
     stateful_set::{bind_claims, claims_of},
     store::{Key, is_deleted, name_of},
@@ -40,7 +41,8 @@ fn node_key(ordinal: u32) -> Key {
 
 pub(crate) fn create_nodes(world: &World) {
     for ordinal in 0..6 {
-        let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {}, "spec": {}});
+        let labels = json!({HOSTNAME_LABEL: node_name(node_of(ordinal))});
+        let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"labels": labels}, "spec": {}});
         world.api.edit(|objects| objects.create(node_key(ordinal), node, &second()));
     }
 }

@@ -30,6 +30,7 @@ mod operators;
 mod orders;
 mod peers;
 mod postgres;
+mod preference;
 mod random;
 mod restores;
 mod run;

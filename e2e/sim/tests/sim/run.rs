@@ -29,6 +29,7 @@ use crate::{
     old_volumes::{draw_old_volumes, watch_past},
     operators::Operator,
     orders::{draw_orders, watch_orders},
+    preference::{Preference, draw_preference},
     random::Random,
     restores::take_backup,
     scope::{elapsed, start_clocks, stop_clocks},
@@ -59,12 +60,22 @@ pub(crate) struct Scenario {
     pub(crate) faults: Vec<Planned>,
     /// The flush of every commit ends on a page, as under steady asynchronous commits.
     pub(crate) flushes_pages: bool,
+    pub(crate) preference: Option<Preference>,
 }
 
 impl Scenario {
     /// Three instances in mode `Required` under these faults.
     pub(crate) fn new(seed: u64, mutant: Mutant, faults: Vec<Planned>) -> Self {
-        Self { seed, mutant, mode: Mode::Required, acks: 1, instances: 3, faults, flushes_pages: false }
+        Self {
+            seed,
+            mutant,
+            mode: Mode::Required,
+            acks: 1,
+            instances: 3,
+            faults,
+            flushes_pages: false,
+            preference: None,
+        }
     }
 
     /// Drawn from the seed: what [`Self::draw`] gives, sometimes with slowness on top of it, and sometimes slowness alone.
@@ -74,6 +85,7 @@ impl Scenario {
         }
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
         scenario.flushes_pages = seed % 5 == 1;
+        scenario.preference = draw_preference(seed);
         scenario.faults.extend(draw_long_transaction(seed));
         if matches!(seed % 8, 2 | 3 | 5 | 6) {
             // A slow instance would excuse the loss that these draws look for.
@@ -194,6 +206,9 @@ impl fmt::Display for Report {
             self.longest_gap.as_secs_f64(),
             self.simulated.as_secs_f64()
         )?;
+        if let Some(preference) = self.scenario.preference {
+            write!(f, ", with {preference:?}")?;
+        }
         for remark in &self.remarks {
             write!(f, "\n  ({remark})")?;
         }
@@ -247,6 +262,9 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
         return;
     }
     note("the cluster is Ready");
+    if let Some(preference) = scenario.preference {
+        preference.apply(world);
+    }
     workload::start(world);
     sleep(Duration::from_secs(3)).await;
     world.ledger.lock().unwrap().longest_gap = Duration::ZERO;
@@ -272,7 +290,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     follow_advice(world).await;
     go_back(world, &scenario.faults).await;
     note("all faults are healed");
-    checks::after_healing(world).await;
+    checks::after_healing(world, &scenario.faults).await;
     check_promise(world, &scenario.faults);
     check_ends(world, &scenario.faults, begun_at);
     world.stopping.store(true, Ordering::SeqCst);
