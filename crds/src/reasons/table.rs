@@ -215,6 +215,16 @@ reasons! {
         "follow the advice for each slot: `kubectl get pgc CLUSTER -o jsonpath='{.status.logicalSlots}'`", "postgresql.md#keep-the-slot-after-a-failover";
     LogicalSlotsLost => Notice, "a logical replication slot was lost, so its consumer misses changes",
         "create the slot again, and let its consumer copy the tables again: `kubectl pgherd psql CLUSTER`", "postgresql.md#if-a-slot-is-lost";
+    ReturnPending => Notice, "the primary is not on a preferred node, and returns when the obstacle in the message is gone",
+        "wait, or move it now: `kubectl pgherd switchover CLUSTER POD`", "placement.md#prefer-a-place-for-the-primary";
+    PrimaryLeftElsewhere => Notice, "the primary is not on a preferred node, and does not return by itself",
+        "move it back when you want to: `kubectl pgherd switchover CLUSTER POD`", "placement.md#prefer-a-place-for-the-primary";
+    NoPreferredInstance => Notice, "no instance runs on a node that `spec.primary` prefers",
+        "correct the selector, or place an instance on such a node; see the labels with `kubectl get nodes --show-labels`", "placement.md#prefer-a-place-for-the-primary";
+    NodesUnreadable => Notice, "`spec.primary` has no effect, because the operator is not allowed to read nodes",
+        "allow the operator to get, list and watch nodes, or remove the field: `kubectl edit pgc CLUSTER`", "placement.md#prefer-a-place-for-the-primary";
+    OneZoneConfirms => Notice, "the cluster spans zones, but the replicas in the primary's zone can confirm a commit alone",
+        "spread the instances over more zones, or raise `spec.synchronous.replicas`: `kubectl edit pgc CLUSTER`", "placement.md#spread-over-zones";
     NoResourceRequests => Notice, "the instances request no CPU or no memory",
         "set `cpu` and `memory` in `spec.resources.requests`: `kubectl edit pgc CLUSTER`";
     InstanceFailed | CrashLoopBackOff => NeedsYou, "an instance can't start",
@@ -449,6 +459,7 @@ reasons! {
         "read the message: `kubectl describe pgc CLUSTER`";
     Stalled | Refused | Failed => NeedsYou, "the work can't go on without you", "read the message: `kubectl describe pgc CLUSTER`";
     Following | Leading => Fine, "the two sides of a migration are in sync, or a standby follows its source", "", "move.md";
+    OnPreferredNode => Fine, "the primary runs on a node that `spec.primary` prefers", "";
     Pruned | Deleted => Fine, "old backups were deleted", "";
     Ready | Serving | Streaming | Current | Settled | NotStalled | NotBlocked | NotSuspended | Archiving | NothingArchivedYet | Restorable
         | Scheduled | Verified | Dumped | Passed | Accepted | Completed | Promoted | Primary | Replica => Fine, "all is well", "";

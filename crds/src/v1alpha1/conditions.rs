@@ -80,6 +80,10 @@ pub const DATA_INTACT: &str = "DataIntact";
 pub const SCHEDULES_HEALTHY: &str = "SchedulesHealthy";
 /// The instances request CPU and memory. Only there while it is False, as a hint.
 pub const RESOURCES_REQUESTED: &str = "ResourcesRequested";
+/// The primary runs on a preferred node. A hint, and only there with `spec.primary`.
+pub const PRIMARY_PLACED: &str = "PrimaryPlaced";
+/// In a synchronous cluster that spans zones, each commit waits for another zone than the primary's. A hint, and only there while it is False.
+pub const COMMITS_SPAN_ZONES: &str = "CommitsSpanZones";
 /// The second object store has what the first one has. Only there with `spec.backup.mirror`.
 pub const MIRROR_CURRENT: &str = "MirrorCurrent";
 /// No SAS token of an object store expires within a week. Only there while it is False.

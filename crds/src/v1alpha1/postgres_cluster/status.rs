@@ -83,6 +83,9 @@ pub struct PostgresClusterStatus {
     /// The last planned change of the primary that was asked for, or became necessary, and what became of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub switchover: Option<SwitchoverStatus>,
+    /// What the operator remembers for `spec.primary`. The condition `PrimaryPlaced` says where the primary is, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preference: Option<super::PreferenceStatus>,
     /// For each annotation, the last request that was refused; for `pgherd.dev/rebuild` also one that was accepted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<RequestStatus>,

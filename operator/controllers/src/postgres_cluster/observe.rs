@@ -4,6 +4,7 @@
 mod mounts;
 pub mod network;
 pub mod outdated;
+pub mod places;
 pub mod pod;
 pub mod pooler;
 mod restart;
@@ -44,6 +45,7 @@ use pgherd_protocol::lease::{RegisterError, StoredRegister};
 
 use self::{
     mounts::{find_failed_mounts, note_failed_mounts},
+    places::Places,
     pooler::{ObservedPooler, list_pooler_addresses, observe_poolers},
     storage_class::{MissingClass, find_missing_class},
     volumes::{find_volume_change, list_growing, list_volumes},
@@ -106,6 +108,8 @@ pub struct Observed {
     pub draining: Option<BTreeSet<String>>,
     /// The nodes of its pods that are known to be down.
     pub down_nodes: BTreeSet<String>,
+    /// What the labels of its pods' nodes say.
+    pub places: Places,
 }
 
 /// The StatefulSet's pod template.
@@ -252,6 +256,7 @@ pub async fn observe(
     let draining = context.stores.nodes.draining();
     let down_nodes =
         pods.iter().filter_map(|pod| pod.node.clone()).filter(|node| context.stores.nodes.is_down(node)).collect();
+    let places = Places::observe(&context.stores.nodes, cluster, &pods);
     let asked_ms = context.clock.now().monotonic_ms.saturating_sub(read_at_ms);
     let template = observe_template(context, cluster).unwrap_or_default();
     Ok(Observed {
@@ -273,6 +278,7 @@ pub async fn observe(
         missing_class,
         draining,
         down_nodes,
+        places,
     })
 }
 

@@ -20,6 +20,7 @@ mod mirror;
 pub mod needs_user;
 mod outside_replica;
 mod overrides;
+mod place;
 pub mod recovery;
 pub mod restore;
 pub mod sample;
@@ -93,6 +94,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         effective: Some(effective(cluster)),
         synchronous: synchronous(&input).or_else(|| published.synchronous.clone()),
         switchover: switchover::build_switchover(&input),
+        preference: place::build_preference(&input),
         changes: input.plan.changes.turn.running.map(|running| ChangesStatus {
             running: format!("{running:?}"),
             waiting: input.plan.changes.turn.waiting.iter().map(|change| format!("{change:?}")).collect(),

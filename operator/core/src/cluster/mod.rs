@@ -17,6 +17,7 @@ pub mod in_place;
 pub mod lag;
 pub mod mark;
 pub mod observation;
+pub mod place;
 pub mod preferred;
 pub mod promotions;
 pub mod proofs;

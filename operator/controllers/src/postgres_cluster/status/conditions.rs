@@ -163,6 +163,8 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(store_usable(input));
     all.extend(credentials_current(input));
     all.extend(resources_requested(input));
+    all.extend(super::place::primary_placed(input));
+    all.extend(super::place::commits_span_zones(input));
     all
 }
 

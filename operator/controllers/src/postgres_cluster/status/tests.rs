@@ -7,6 +7,7 @@ mod health;
 mod lost_commits;
 mod outages;
 mod own_history;
+mod place;
 mod ready;
 mod results;
 mod resume;

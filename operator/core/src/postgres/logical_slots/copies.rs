@@ -33,6 +33,17 @@ pub fn list_lost<'a>(primary: &'a InstanceStatus, replica: &InstanceStatus) -> V
     valid.filter(|(name, state)| survives_on(replica, name, *state) == Some(false)).map(|(name, _)| name).collect()
 }
 
+/// All valid slots that are not known to survive on this replica, including those of migrations and table copies.
+#[must_use]
+pub fn list_unproven<'a>(primary: &'a InstanceStatus, replica: &InstanceStatus) -> Vec<&'a str> {
+    let slots: Vec<(&str, Option<SlotState>)> = match &primary.health.slots {
+        Some(slots) => slots.iter().map(|(name, state)| (name.as_str(), Some(*state))).collect(),
+        None => primary.logical_slots.iter().map(|name| (name.as_str(), None)).collect(),
+    };
+    let valid = slots.into_iter().filter(|(_, state)| *state != Some(SlotState::Invalid));
+    valid.filter(|(name, state)| survives_on(replica, name, *state) != Some(true)).map(|(name, _)| name).collect()
+}
+
 /// Those of [`list_lost`] that a wait can save.
 #[must_use]
 pub fn list_awaited<'a>(primary: &'a InstanceStatus, replica: &InstanceStatus) -> Vec<&'a str> {

@@ -99,6 +99,14 @@ fn hints_come_with_advice_and_leave_the_verdict_alone() {
 }
 
 #[test]
+fn the_place_of_the_primary_is_only_a_hint_however_long_it_lasts() {
+    let elsewhere = set(cluster(), "PrimaryPlaced=False ReturnPending", 90_000, "elsewhere");
+    let both = set(elsewhere, "CommitsSpanZones=False OneZoneConfirms", 90_000, "one zone");
+    assert_eq!(judge(&both), "0");
+    assert_eq!(draw(status, &both)[6..], ["hint        elsewhere", "hint        one zone"]);
+}
+
+#[test]
 fn a_replica_goes_on_by_itself_for_as_long_as_it_advances() {
     let judge_after = |age, fields| judge(&with_replica(set(cluster(), "Ready=False NotStreaming", age, ""), &fields));
     let copying = |age| json!({"phase": "Cloning", "progress": {"at": ago(age), "percent": 40}});

@@ -40,6 +40,7 @@ const RULES: &[(&str, Rule)] = &[
     ("outsideReplica", Rule::LeftOut),
     ("pooler", Rule::LeftOut),
     ("postgresql", Rule::Copied),
+    ("primary", Rule::LeftOut),
     ("priorityClassName", Rule::Copied),
     ("replicaPooler", Rule::LeftOut),
     ("replicaSource", Rule::LeftOut),
