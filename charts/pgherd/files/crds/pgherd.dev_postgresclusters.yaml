@@ -1645,8 +1645,20 @@ spec:
                   version, with only a short pause.
                 nullable: true
                 properties:
+                  acceptedSuperusers:
+                    description: |-
+                      Superusers whose sessions don't make the move of the writes wait, such as that of a monitoring agent. pgherd can't keep a
+                      superuser from writing to the former server, and such writes don't reach the other one.
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 50
+                    minItems: 1
+                    nullable: true
+                    type: array
                   databases:
-                    description: 'The databases to copy. Default: all except `postgres`.'
+                    description: 'The databases to copy. Default: all except `postgres` and those of a hosted service itself.'
                     items:
                       maxLength: 63
                       minLength: 1
@@ -1671,7 +1683,7 @@ spec:
                         - name
                         type: object
                       connectionSecretRef:
-                        description: Secret with `uri`, the connection string of a superuser, and `ca.crt`, the CA of the server's certificate.
+                        description: Secret with `uri`, the connection string of a superuser or of a login for pgherd alone, and `ca.crt`, the CA of the server's certificate.
                         nullable: true
                         properties:
                           name:
@@ -1686,6 +1698,84 @@ spec:
                     x-kubernetes-validations:
                     - message: give exactly one of clusterRef and connectionSecretRef
                       rule: has(self.clusterRef) != has(self.connectionSecretRef)
+                  leaveOut:
+                    description: What stays behind.
+                    nullable: true
+                    properties:
+                      extensions:
+                        description: Extensions that are not created here.
+                        items:
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        maxItems: 50
+                        minItems: 1
+                        nullable: true
+                        type: array
+                      logins:
+                        description: |-
+                          Only for a login that is no superuser: roles that need not log in here with their present passwords. The writes move although
+                          they are in use.
+                        items:
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        maxItems: 100
+                        minItems: 1
+                        nullable: true
+                        type: array
+                      schemas:
+                        description: Schemas that are not copied from any database, with all that is in them.
+                        items:
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        maxItems: 50
+                        minItems: 1
+                        nullable: true
+                        type: array
+                    type: object
+                  rename:
+                    description: Other names for the source's database `postgres` and role `postgres`, because this cluster has its own.
+                    nullable: true
+                    properties:
+                      postgresDatabase:
+                        description: 'Copies the source''s database `postgres` into a database with this name. Default: it stays behind.'
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      postgresRole:
+                        description: |-
+                          Only for a login that is no superuser: the ordinary role that gets the objects and grants of the source's role `postgres`.
+                          Default: `former_postgres`, with a number if a server has that role already.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    type: object
+                  wayBack:
+                    description: |-
+                      Where the source reaches this cluster's primary, to follow it after the move. Without this, a source with a superuser's login
+                      uses the names of the pods, and the move from any other source is final.
+                    nullable: true
+                    properties:
+                      host:
+                        description: One host name or IP address, such as that of a load balancer.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[A-Za-z0-9._:-]+$
+                        type: string
+                      port:
+                        description: 'Default: 5432.'
+                        format: int64
+                        maximum: 65535.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                    required:
+                    - host
+                    type: object
                   writes:
                     description: |-
                       Which server takes the writes, while the other one follows it. `Source`: the old server. `Here`: this cluster. A
@@ -2054,6 +2144,15 @@ spec:
                 description: PostgreSQL settings.
                 nullable: true
                 properties:
+                  activityHistory:
+                    description: |-
+                      `Enabled`: each instance keeps a day of its load on its volume, with the statements but without their literals and comments.
+                      `Disabled`: that history is deleted, and `kubectl pgherd top` shows only the present. Default: `Enabled`.
+                    enum:
+                    - Enabled
+                    - Disabled
+                    nullable: true
+                    type: string
                   cacheWarming:
                     description: |-
                       How an instance fills its cache. `Enabled`: it reads the pages of the primary's buffers before a switchover, and after a failover
@@ -2387,6 +2486,31 @@ spec:
                     maxItems: 100
                     nullable: true
                     type: array
+                type: object
+              primary:
+                description: 'The nodes on which the primary is preferred to run. A change restarts no instance. Default: no preference.'
+                nullable: true
+                properties:
+                  preferredNodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: |-
+                      A node is preferred if it has all of these labels. The primary returns to an instance on such a node by a switchover, inside
+                      `updates.windows`. This field does not schedule any pod, and has no part in a failover.
+                    maxProperties: 20
+                    minProperties: 1
+                    type: object
+                  returnAfter:
+                    description: 'How long that instance must have streamed without a break. Each failure on its node doubles this time. At least 10s. Default: 5m.'
+                    maxLength: 5
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: returnAfter must be a duration of 10s or longer, such as 5m
+                      rule: self.matches('^[0-9]{1,4}(s|m|h)$') && duration(self) >= duration('10s')
+                required:
+                - preferredNodeSelector
                 type: object
               priorityClassName:
                 description: The priority class of the instances, and of all Jobs except test restores.
@@ -4397,6 +4521,25 @@ spec:
                       - at
                       - message
                       type: object
+                    lockHolder:
+                      description: 'With the word `SessionsBlocked`: the client''s session that holds up the others. Absent if no client does, or if it is unsafe to end it.'
+                      nullable: true
+                      properties:
+                        backendStart:
+                          description: Its `backend_start`, RFC 3339.
+                          type: string
+                        pid:
+                          description: Its process.
+                          format: int32
+                          type: integer
+                        transactionStart:
+                          description: Its `xact_start`, RFC 3339. Absent if it is in no transaction.
+                          nullable: true
+                          type: string
+                      required:
+                      - backendStart
+                      - pid
+                      type: object
                     member:
                       description: An id of the instance's data directory. It changes when the data is copied again or rewound.
                       nullable: true
@@ -4553,6 +4696,11 @@ spec:
                 description: The progress of `spec.migration`.
                 nullable: true
                 properties:
+                  allowsVerifyCa:
+                    description: |-
+                      `sslmode=verify-ca` in the Secret has its usual meaning. A migration that pgherd 0.10.0 has begun keeps checking the server's
+                      name too.
+                    type: boolean
                   cluster:
                     description: The PostgresCluster that databases came from, whose clients come here.
                     nullable: true
@@ -4571,6 +4719,10 @@ spec:
                   failing:
                     description: The migration has begun, but it can't go on until you correct what `message` names.
                     type: boolean
+                  formerServerWrites:
+                    description: The tables that clients have written on the server that should only follow. The other server lacks these writes.
+                    nullable: true
+                    type: string
                   message:
                     description: What the migration is waiting for, or what blocks it.
                     nullable: true
@@ -4581,6 +4733,11 @@ spec:
                       the data, and takes no writes), `Leading` (this cluster takes the writes), `Completed` (finished, with the
                       writes here) or `Cancelled` (finished, with the writes on the old server; this cluster keeps a copy).
                     type: string
+                  sourceWalBytes:
+                    description: 'With a login that is no superuser: the WAL that the source keeps for this cluster, in bytes, and rounded down.'
+                    format: int64
+                    nullable: true
+                    type: integer
                 required:
                 - phase
                 type: object
@@ -4607,6 +4764,77 @@ spec:
                 description: Tells this cluster from others that were restored from the same database. A cluster that began empty has none.
                 nullable: true
                 type: string
+              outsideReplica:
+                description: 'With `spec.outsideReplica`: how far that replica has replayed. A standby has this only after its promotion.'
+                nullable: true
+                properties:
+                  changedAt:
+                    description: When the other fields last changed, RFC 3339. It is absent while the cluster is hibernated.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  lagBytes:
+                    description: The bytes of WAL that the primary has written and the replica has not replayed. It is absent while the replica is not connected.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  replayLsn:
+                    description: The WAL position that it has replayed, such as 0/3000060. It can be half a minute old.
+                    nullable: true
+                    type: string
+                  state:
+                    description: '`NeverConnected`, `Streaming`, `Stalled` (it is connected, and has replayed nothing of its WAL for a minute) or `Disconnected`.'
+                    type: string
+                required:
+                - state
+                type: object
+              preference:
+                description: What the operator remembers for `spec.primary`. The condition `PrimaryPlaced` says where the primary is, and why.
+                nullable: true
+                properties:
+                  chosenByUser:
+                    description: True if a user's switchover has made that pod the primary. The preference then leaves it there.
+                    type: boolean
+                  failures:
+                    description: The nodes on which an instance has failed. A node is removed after a day without a failure.
+                    items:
+                      description: The recent failures of the instances on one node.
+                      properties:
+                        count:
+                          description: How many failures there were.
+                          format: int64
+                          maximum: 4294967295.0
+                          minimum: 0.0
+                          type: integer
+                        lastAt:
+                          description: When the last one was noticed, RFC 3339.
+                          format: date-time
+                          type: string
+                        node:
+                          description: The node.
+                          type: string
+                      required:
+                      - count
+                      - lastAt
+                      - node
+                      type: object
+                    type: array
+                  node:
+                    description: Its node.
+                    nullable: true
+                    type: string
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: The selector that was in force.
+                    type: object
+                  pod:
+                    description: The pod that was last seen as the primary.
+                    type: string
+                  switchoverRequested:
+                    description: True while a user's switchover away from that pod is under way.
+                    type: boolean
+                type: object
               primary:
                 description: The pod of the primary.
                 nullable: true
@@ -4853,6 +5081,22 @@ spec:
                     items:
                       type: string
                     type: array
+                  formerServer:
+                    description: 'After the promotion, while the spec has `from.connectionSecretRef` and instances run: what has become of that server.'
+                    nullable: true
+                    properties:
+                      message:
+                        description: The host that takes writes or is a replica, or why the state is unknown.
+                        nullable: true
+                        type: string
+                      state:
+                        description: |-
+                          `TakesWrites`, `Replica`, `Gone` (no host answers), `Replaced` (this cluster or another database answers), or `Unknown` (the
+                          Secret is gone, or a host refuses the login).
+                        type: string
+                    required:
+                    - state
+                    type: object
                   lagBytes:
                     description: |-
                       With `from.connectionSecretRef`: the bytes of WAL that the source has written and that instance has not replayed. It is absent
@@ -4860,6 +5104,28 @@ spec:
                     format: int64
                     nullable: true
                     type: integer
+                  lockouts:
+                    description: 'With `from.connectionSecretRef`: the source''s clients that the promotion would lock out. They don''t block it.'
+                    items:
+                      description: Clients of the source that the promoted cluster would refuse.
+                      properties:
+                        cause:
+                          description: |-
+                            `Password`: the role is declared with another password than it has. `Tls`: the role has sessions without TLS, although the source
+                            offers it. `MaybeTls`: the source may have clients that can't use TLS, but pgherd has no proof.
+                          type: string
+                        message:
+                          description: What was found, and the remedy.
+                          type: string
+                        role:
+                          description: The role, if it is known.
+                          nullable: true
+                          type: string
+                      required:
+                      - cause
+                      - message
+                      type: object
+                    type: array
                   phase:
                     description: '`Following`, `Promoting` or `Promoted`.'
                     type: string
@@ -4885,6 +5151,43 @@ spec:
                     minimum: 0.0
                     nullable: true
                     type: integer
+                  wayBack:
+                    description: 'With `from.connectionSecretRef`: whether the source could follow this cluster after the promotion.'
+                    nullable: true
+                    properties:
+                      obstacles:
+                        description: What is missing, one sentence each. None of it blocks the promotion.
+                        items:
+                          type: string
+                        type: array
+                      ready:
+                        description: No obstacle was found. pgherd can't check whether the source reaches the cluster.
+                        type: boolean
+                      settings:
+                        description: The settings that the source must raise, because a replica replays nothing with less than its primary has.
+                        items:
+                          description: A setting that is lower on the source than in this cluster.
+                          properties:
+                            name:
+                              description: Its name, such as `max_wal_senders`.
+                              type: string
+                            needed:
+                              description: The lowest value that works.
+                              format: int64
+                              type: integer
+                            source:
+                              description: Its value on the source.
+                              format: int64
+                              type: integer
+                          required:
+                          - name
+                          - needed
+                          - source
+                          type: object
+                        type: array
+                    required:
+                    - ready
+                    type: object
                 required:
                 - phase
                 type: object
@@ -5073,6 +5376,8 @@ spec:
           rule: '!has(oldSelf.status) || !has(oldSelf.status.systemId) || (has(self.spec.runAs) ? has(oldSelf.spec.runAs) && self.spec.runAs == oldSelf.spec.runAs : !has(oldSelf.spec.runAs))'
         - message: 'migration.from cannot be changed once databases have begun to come over: remove migration first'
           rule: '!has(self.spec.migration) || !has(oldSelf.spec.migration) || self.spec.migration.from == oldSelf.spec.migration.from || !has(oldSelf.status) || !has(oldSelf.status.migration) || !(oldSelf.status.migration.phase in [''Copying'', ''Following'', ''Leading''])'
+        - message: 'migration.rename, leaveOut.schemas and leaveOut.extensions cannot be changed once the schemas are copied: remove migration first, and begin again with a new cluster'
+          rule: '!has(self.spec.migration) || !has(oldSelf.spec.migration) || !has(oldSelf.status) || !has(oldSelf.status.migration) || !(oldSelf.status.migration.phase in [''Copying'', ''Following'', ''Leading'']) || (!(has(oldSelf.spec.migration.rename) && has(oldSelf.spec.migration.rename.postgresDatabase)) || has(self.spec.migration.rename) && has(self.spec.migration.rename.postgresDatabase) && self.spec.migration.rename.postgresDatabase == oldSelf.spec.migration.rename.postgresDatabase) && (has(oldSelf.spec.migration.rename) && has(oldSelf.spec.migration.rename.postgresRole) ? has(self.spec.migration.rename) && has(self.spec.migration.rename.postgresRole) && self.spec.migration.rename.postgresRole == oldSelf.spec.migration.rename.postgresRole : !(has(self.spec.migration.rename) && has(self.spec.migration.rename.postgresRole))) && (has(oldSelf.spec.migration.leaveOut) && has(oldSelf.spec.migration.leaveOut.schemas) ? has(self.spec.migration.leaveOut) && has(self.spec.migration.leaveOut.schemas) && self.spec.migration.leaveOut.schemas == oldSelf.spec.migration.leaveOut.schemas : !(has(self.spec.migration.leaveOut) && has(self.spec.migration.leaveOut.schemas))) && (has(oldSelf.spec.migration.leaveOut) && has(oldSelf.spec.migration.leaveOut.extensions) ? has(self.spec.migration.leaveOut) && has(self.spec.migration.leaveOut.extensions) && self.spec.migration.leaveOut.extensions == oldSelf.spec.migration.leaveOut.extensions : !(has(self.spec.migration.leaveOut) && has(self.spec.migration.leaveOut.extensions)))'
     served: true
     storage: true
     subresources:
