@@ -28,6 +28,7 @@ async fn the_examples_without_backups_become_ready() -> Result<()> {
         "scripts",
         "existing-account",
         "with-policies",
+        "timeouts",
     ] {
         in_namespace(&format!("e2e-example-{name}"), async |client, namespace| {
             start(client, namespace, &read(name)?).await
