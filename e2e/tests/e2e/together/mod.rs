@@ -48,6 +48,7 @@ mod roles;
 mod scale;
 mod scripts;
 mod set_back;
+mod slow;
 mod stuck_backups;
 mod subscription;
 mod tablespaces;
