@@ -21,6 +21,7 @@ pub mod operators;
 pub mod ordinary;
 pub mod overlap;
 pub mod partition;
+pub mod plain_server;
 pub mod postgres;
 pub mod probes;
 pub mod random;

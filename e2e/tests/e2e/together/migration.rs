@@ -6,6 +6,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
+    plain_server,
     postgres::psql,
     wait::{Polled, until},
     writer::WriterPod,
@@ -105,48 +106,13 @@ async fn wait_logins(namespace: &str, cluster: &Cluster, count: &str) -> Result<
     .await
 }
 
-/// A server that nobody runs but a pod, without TLS.
-const PLAIN: &str = r#"apiVersion: v1
-kind: Pod
-metadata: {name: plain, labels: {app: plain}}
-spec:
-  terminationGracePeriodSeconds: 1
-  securityContext: {runAsNonRoot: true, runAsUser: 999, runAsGroup: 999, seccompProfile: {type: RuntimeDefault}}
-  containers:
-  - name: postgres
-    image: localhost/pgherd-postgres:15
-    securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
-    env: [{name: PGHOST, value: /tmp}]
-    command: [sh, -ec]
-    args:
-    - |
-      printf 'p@ss/w#rd' >/tmp/password
-      initdb -D /tmp/data --auth-local=trust --auth-host=scram-sha-256 --pwfile=/tmp/password
-      echo 'host all all all scram-sha-256' >>/tmp/data/pg_hba.conf
-      exec postgres -D /tmp/data -c listen_addresses='*' -c unix_socket_directories=/tmp -c wal_level=logical
----
-apiVersion: v1
-kind: Service
-metadata: {name: plain}
-spec: {selector: {app: plain}, ports: [{port: 5432}]}
----
-apiVersion: v1
-kind: Secret
-metadata: {name: plain}
-stringData: {uri: "postgresql://postgres:p%40ss%2Fw%23rd@plain:5432/postgres?sslmode=disable"}
-"#;
-
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn databases_come_from_a_server_that_is_no_cluster_and_go_back() -> Result<()> {
     in_namespace("e2e-migration-plain", async |client, namespace| {
-        apply(namespace, PLAIN).await?;
+        plain_server::start(namespace, 15).await?;
         let ask = async |pod: &str, database: &str, sql: &str| psql(namespace, pod, database, sql).await;
-        until("the server to start", TIMEOUT, async || {
-            let asked = ask("plain", "postgres", "CREATE DATABASE shop").await;
-            Ok(asked.map_or_else(|error| Polled::NotYet(error.to_string()), Polled::Done))
-        })
-        .await?;
+        ask("plain", "postgres", "CREATE DATABASE shop").await?;
         let things = "CREATE ROLE clerk LOGIN PASSWORD 'x'; CREATE TABLE things (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name text); \
                       ALTER TABLE things OWNER TO clerk; INSERT INTO things (name) SELECT md5(n::text) FROM generate_series(1, 1000) n";
         ask("plain", "shop", things).await?;
@@ -163,12 +129,61 @@ async fn databases_come_from_a_server_that_is_no_cluster_and_go_back() -> Result
             new.patch(json!({"spec": {"migration": {"writes": writes}}})).await?;
             new.wait_migration(phase).await?;
         }
+        ask("plain", "shop", "DELETE FROM things WHERE id = 1").await?;
+        wait_word(&new, "FormerServerWrites", true).await?;
+        Plugin::with_role(namespace, "view").await?.expect("explain new", 3, "public.things in the database shop").await?;
         new.patch(json!({"spec": {"migration": null}})).await?;
         new.wait_migration("Completed").await?;
+        wait_word(&new, "FormerServerWrites", false).await?;
         let found = ask("new-0", "shop", "SELECT count(*), tableowner FROM things, pg_tables WHERE tablename = 'things' GROUP BY 2").await?;
         claim(found == "1003|clerk", || found.clone())?;
         // This cluster has no spec.roles, unlike the one of the roles' own test.
         super::roles::check_app_role(namespace, &new).await
+    })
+    .await
+}
+
+async fn wait_word(cluster: &Cluster, word: &str, is_shown: bool) -> Result<()> {
+    until(&format!("{word} to come or go"), TIMEOUT, async || {
+        let words = cluster.status().await?.attention.unwrap_or_default();
+        Ok(Polled::done_if(words.contains(word) == is_shown, || words))
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_database_comes_from_a_server_without_a_superuser() -> Result<()> {
+    in_namespace("e2e-migration-hosted", async |client, namespace| {
+        plain_server::start(namespace, 15).await?;
+        let on_source = async |sql: &str| psql(namespace, "plain", "postgres", sql).await;
+        on_source(
+            "CREATE ROLE web LOGIN PASSWORD 'web-secret'; ALTER DATABASE postgres OWNER TO web; CREATE ROLE mover LOGIN PASSWORD 'mover'; \
+             CREATE SCHEMA vault; CREATE TABLE vault.keys (); SET ROLE web; CREATE TABLE things (id serial PRIMARY KEY); INSERT INTO things DEFAULT VALUES",
+        )
+        .await?;
+        let spec = "  migration:\n    from: {connectionSecretRef: {name: plain-mover}}\n    rename: {postgresDatabase: shop}\n    \
+            leaveOut: {schemas: [vault]}\n";
+        apply(namespace, &manifests::cluster("new", 1, spec)).await?;
+        let new = Cluster::new(client, namespace, "new");
+        let why = new.wait_migration("Refused").await?;
+        on_source(why.split_once("run: ").ok_or(why.as_str())?.1).await?;
+        // The postmaster inherits this process, and would take its failure for a crash.
+        let application = "(psql postgresql://web:web-secret@localhost/postgres -c 'SELECT pg_sleep(3600)'; true) >/dev/null 2>&1 &";
+        kubectl(namespace, &["exec", "plain", "--", "sh", "-c", application]).await?;
+        new.wait_migration("Following").await?;
+        let plugin = Plugin::with_role(namespace, "edit").await?;
+        plugin.expect("compare new --strict", 0, "The schemas and grants are equal.").await?;
+
+        new.patch(json!({"spec": {"migration": {"writes": "Here"}}})).await?;
+        wait_word(&new, "MigrationFailing", true).await?;
+        kubectl(namespace, &["create", "secret", "generic", "web", "--from-literal=password=web-secret"]).await?;
+        new.patch(json!({"spec": {"roles": [{"name": "web", "passwordSecretRef": {"name": "web"}}]}})).await?;
+        wait_word(&new, "MigrationFailing", false).await?;
+        new.wait_migration("Leading").await?;
+        let insert = ["psql", "postgresql://web:web-secret@new-rw/shop", "-XAtqc", "INSERT INTO things DEFAULT VALUES RETURNING id"];
+        let id = kubectl(namespace, &[&["exec", "plain", "--"], insert.as_slice()].concat()).await?;
+        claim(id.trim() == "2", || format!("the next number is {id}"))
     })
     .await
 }
