@@ -127,6 +127,8 @@ fn find_remedy(options: &ConnectOptions, error: &ReplicationError) -> Option<Str
         _ if has(SqlState::INSUFFICIENT_PRIVILEGE) => format!("Give the role {user} the right REPLICATION"),
         _ if has(SqlState::TOO_MANY_CONNECTIONS) => "Raise the source's max_wal_senders: each instance needs two, and a copy one more".to_owned(),
         _ if has(SqlState::CONFIGURATION_LIMIT_EXCEEDED) => "Raise the source's max_replication_slots: each instance needs one, and a copy one more".to_owned(),
+        // PgBouncer refuses the settings of a replication session in this way.
+        _ if has(SqlState::PROTOCOL_VIOLATION) => "If that address is a pooler, name the server itself in uri".to_owned(),
         // The session asks for idle_session_timeout, which came with version 14.
         _ if has(SqlState::UNDEFINED_OBJECT) => "The source is older than PostgreSQL 15, so move it with a dump".to_owned(),
         _ => return None,
