@@ -171,7 +171,11 @@ impl Move {
     }
 }
 
-async fn run_on_old(namespace: &str, script: &str) -> Result<String> {
+/// Runs a script in the old server's pod. It begins with a line break, and can use `$ETC` and `$DATA`.
+///
+/// # Errors
+/// The script failed.
+pub async fn run_on_old(namespace: &str, script: &str) -> Result<String> {
     let script = format!("ETC=/etc/postgresql/$PG_MAJOR/main DATA=/var/lib/postgresql/$PG_MAJOR/main{script}");
     kubectl(namespace, &["exec", OLD, "--", "bash", "-euc", &script]).await
 }

@@ -1,11 +1,15 @@
 //! A server from Debian's packages moves in by streaming, and takes the writes back later.
 
+mod warnings;
+
+use pgherd_crds::v1alpha1::postgres_cluster::{FormerServerState, OutsideReplicaState};
 use pgherd_e2e::{
     Result,
-    cluster::Cluster,
+    cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl, run},
     moving_in::{Move, OLD, with_move},
     postgres::psql,
+    wait::{Polled, until},
 };
 
 use crate::{
@@ -67,9 +71,25 @@ async fn move_in_and_back(both: Move) -> Result<()> {
     wait_answer(&Cluster::new(&cluster.client, namespace, "restored"), LATE_VALUE, "a large object").await?;
     fixture.check(namespace, "restored-0").await?;
 
+    check_way_back(cluster).await?;
     both.hand_back().await?;
+    let attention = cluster.status().await?.attention.unwrap_or_default();
+    claim(!attention.contains("FormerServer") && !attention.contains("OutsideReplica"), || attention.clone())?;
     println!("the old server has all {} acknowledged rows", both.check_rows().await?);
     fixture.check(old, OLD).await
+}
+
+async fn check_way_back(cluster: &Cluster) -> Result<()> {
+    warnings::wait_former(cluster, FormerServerState::Replica).await?;
+    let before = cluster.status().await?.outside_replica.and_then(|replica| replica.replay_lsn);
+    until("the outside replica to advance", TIMEOUT, async || {
+        let replica = cluster.status().await?.outside_replica;
+        let advances =
+            replica.as_ref().is_some_and(|it| it.state == OutsideReplicaState::Streaming && it.replay_lsn != before);
+        Ok(Polled::done_if(advances, || format!("{replica:?}")))
+    })
+    .await?;
+    warnings::show(cluster).await
 }
 
 async fn check_other_version(Cluster { client, namespace, .. }: &Cluster) -> Result<()> {
