@@ -440,6 +440,7 @@ impl LocalSession for Session {
                 stale_slots: Vec::new(),
                 foreign_senders: Vec::new(),
                 has_active_clients: false,
+                allocated_buffers: None,
                 logical_slots: None,
                 access: Default::default(),
                 replies: Vec::new(),

@@ -24,19 +24,11 @@ pub enum OwnAccess {
     Refused(Option<String>),
 }
 
-/// The query for [`OwnAccess::read`].
-pub(super) const OWN_ACCESS: &str = r#"SELECT EXISTS (SELECT FROM pg_roles WHERE rolname = current_user AND rolsuper) AS is_superuser,
-    NOT EXISTS (SELECT FROM pg_roles WHERE rolname = 'postgres' AND rolsuper AND rolcanlogin)
-        OR EXISTS (SELECT FROM pg_database WHERE datname = 'postgres' AND (NOT datallowconn OR datconnlimit = -2)) AS is_refused,
-    bool_or(state = 'active' AND query ~* '^\s*(drop|alter)\s+database\s+(if\s+exists\s+)?"?postgres\M') IS TRUE AS is_in_the_way,
-    count(*) + current_setting('superuser_reserved_connections')::int + coalesce(current_setting('reserved_connections', true)::int, 0)
-        >= current_setting('max_connections')::int AS is_full
-    FROM pg_stat_activity WHERE backend_type = 'client backend'"#;
-
 /// It changes only what is wrong.
 pub(super) const REPAIR: &str = include_str!("own_access.sql");
 
 impl OwnAccess {
+    /// Reads the answer to `probe/sample.sql`.
     pub(super) fn read(row: &Row) -> Result<Self, SqlError> {
         if !row.get::<_, bool>("is_superuser") {
             return Err(SqlError::NoSuperuser);

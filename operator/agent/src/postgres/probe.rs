@@ -1,7 +1,10 @@
 //! What a running server says about itself, as one sample. Asks only; every question is bounded in time, and a server
 //! that does not answer is told apart from one that was not asked.
 
-use std::{collections::BTreeMap, time::Duration};
+mod lists;
+mod settings;
+
+use std::{collections::BTreeMap, fmt::Display, time::Duration};
 
 use jiff::Timestamp;
 use pgherd_core::{
@@ -9,13 +12,18 @@ use pgherd_core::{
     cluster::quorum::parse_receiver_name,
     postgres::lsn::Lsn,
 };
-use tokio::sync::OnceCell;
-use tokio_postgres::{Row, Statement};
+use serde::{Deserialize, de::DeserializeOwned};
+use tokio::sync::{OnceCell, watch};
+use tokio_postgres::{Row, Statement, row::RowIndex};
 
+use self::{
+    lists::{Sender, Slot},
+    settings::Settings,
+};
 use super::{
     commit_wait::{Checkpointer, CommitWait},
-    own_access::{OWN_ACCESS, OwnAccess},
-    senders::{FOREIGN_SENDERS, ForeignSender},
+    own_access::OwnAccess,
+    senders::ForeignSender,
     sql::{Session, SqlError},
 };
 use crate::base::clock::Boottime;
@@ -24,7 +32,7 @@ use crate::base::clock::Boottime;
 pub const TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// What the WAL receiver of a standby says.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct ReceiverSample {
     /// Its process: one that ends and is started over and over never stays the same.
     pub pid: i32,
@@ -107,6 +115,8 @@ pub struct Sample {
     pub foreign_senders: Vec<ForeignSender>,
     /// A client other than the agent runs a statement.
     pub has_active_clients: bool,
+    /// How often a page was brought into the shared buffers; none if that is not known.
+    pub allocated_buffers: Option<u64>,
 }
 
 /// What the startup process waits for between two tries to get WAL. Before it does it has stopped the receiver and seen it end.
@@ -114,118 +124,102 @@ const BETWEEN_TRIES: &str = "RecoveryRetrieveRetryInterval";
 /// What it waits for while a receiver streams, connects, or is about to be started.
 const FOR_RECEIVER: &str = "RecoveryWalStream";
 
-/// It reads `pg_stat_activity` only once, because that costs time for each session, also for an idle one.
-const STATE: &str = "SELECT r.rec, \
-    current_setting('server_version_num')::int4, \
-    (SELECT system_identifier::text FROM pg_control_system()), \
-    pg_size_bytes(current_setting('wal_segment_size')), \
-    CASE WHEN r.rec THEN NULL ELSE pg_current_wal_flush_lsn() END::text, \
-    CASE WHEN r.rec THEN NULL ELSE pg_walfile_name(pg_current_wal_flush_lsn()) END, \
-    CASE WHEN r.rec THEN pg_last_wal_receive_lsn() END::text, \
-    CASE WHEN r.rec THEN pg_last_wal_replay_lsn() END::text, \
-    current_setting('synchronous_standby_names'), \
-    a.checkpointer_sleeps, a.startup_waits_for, \
-    CASE WHEN r.rec THEN pg_get_wal_replay_pause_state() = 'paused' ELSE false END, \
-    ARRAY(SELECT name FROM pg_settings WHERE pending_restart AND source <> 'command line' ORDER BY name), \
-    ARRAY(SELECT name || '=' || setting FROM pg_settings WHERE name IN ('max_connections', 'max_worker_processes', 'max_wal_senders', \
-        'max_prepared_transactions', 'max_locks_per_transaction', 'max_replication_slots')), \
-    (extract(epoch FROM pg_last_xact_replay_timestamp()) * 1000000)::int8, \
-    a.checkpointer_works, \
-    CASE WHEN r.rec THEN (SELECT extract(epoch FROM checkpoint_time)::int8 FROM pg_control_checkpoint()) END, \
-    pg_snapshot_xmax(pg_current_snapshot())::text::int8, a.has_active_clients \
-    FROM (SELECT pg_is_in_recovery() AS rec) r, (SELECT \
-        bool_or(backend_type = 'checkpointer' AND wait_event IN ('CheckpointerMain', 'CheckpointWriteDelay')) IS TRUE AS checkpointer_sleeps, \
-        bool_or(backend_type = 'checkpointer' AND wait_event_type = 'IO') IS TRUE AS checkpointer_works, \
-        min(wait_event) FILTER (WHERE backend_type = 'startup') AS startup_waits_for, \
-        bool_or(state IN ('active', 'fastpath function call') AND backend_type = 'client backend' \
-            AND NOT (usename = 'postgres' AND application_name = 'pgherd')) IS TRUE AS has_active_clients \
-        FROM pg_stat_activity) a";
-
-const RECEIVER: &str = "SELECT status = 'streaming', \
-    coalesce(greatest(extract(epoch FROM clock_timestamp() - last_msg_receipt_time) * 1000, 0), 0)::int8, \
-    coalesce(sender_host, ''), pid FROM pg_stat_wal_receiver";
+/// It runs several times a second, so it is one statement, and calls functions instead of the views that join them. PostgreSQL then
+/// copies the list of the sessions only once, which costs time for each session, also for an idle one.
+const SAMPLE: &str = include_str!("probe/sample.sql");
 
 /// A session that only asks stays in the state `startup`.
-const STANDBYS: &str = "SELECT application_name, state, flush_lsn::text, replay_lsn::text, pid, \
-    (extract(epoch FROM reply_time) * 1000000)::int8 FROM pg_stat_replication \
+const STANDBYS: &str = "SELECT application_name, state, flush_lsn::text, replay_lsn::text FROM pg_stat_replication \
     WHERE usename = 'pgherd_replication' AND state <> 'startup' ORDER BY application_name";
 
-const SLOTS: &str = "SELECT slot_name::text, active, \
-    CASE WHEN NOT pg_is_in_recovery() AND NOT active THEN pg_current_wal_lsn() - restart_lsn > pg_size_bytes(current_setting('wal_keep_size')) END IS TRUE \
-    FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name LIKE 'pgherd\\_%' AND NOT temporary";
+/// What one session keeps from one sample to the next.
+#[derive(Default)]
+pub(super) struct Sampler {
+    prepared: OnceCell<Vec<Statement>>,
+    settings: watch::Sender<Option<Settings>>,
+}
 
-/// Only PostgreSQL 17 and later have the columns that are read as JSON. A copy is temporary until it is usable.
-const LOGICAL_SLOTS: &str = "SELECT slot_name::text, temporary, \
-    coalesce(wal_status = 'lost', false) OR more ->> 'invalidation_reason' IS NOT NULL, \
-    coalesce((more ->> 'failover')::bool, false), coalesce((more ->> 'synced')::bool, false) \
-    FROM pg_replication_slots slot, to_jsonb(slot) more WHERE slot_type = 'logical'";
+impl Sampler {
+    /// Takes a sample. After an error, the session should be opened anew.
+    pub(super) async fn observe(
+        &self,
+        session: &Session,
+        generation: u64,
+        commit_wait: &CommitWait,
+    ) -> Result<Sample, SqlError> {
+        let at = Boottime::now();
+        let (row, settings) = self.ask(session).await?;
+        let (access, in_recovery) = (OwnAccess::read(&row)?, row.get("in_recovery"));
+        let (mut senders, slots): (Vec<Sender>, Vec<Slot>) = (parse_list(&row, "senders")?, parse_list(&row, "slots")?);
+        senders.sort_by(|one, other| one.application_name.cmp(&other.application_name));
+        let own_senders = || senders.iter().filter(|sender| sender.serves_pgherd());
+        let own_slots = || slots.iter().filter(|slot| slot.is_of_instance());
+        let startup_waits_for: Option<&str> = row.get("startup_waits_for");
+        let (flushed, streamed) = (read_lsn(&row, "flushed"), read_lsn(&row, "streamed"));
+        let replayed = read_lsn(&row, "replayed").or(flushed).unwrap_or_default();
+        let checkpointer = match (row.get("checkpointer_sleeps"), row.get("checkpointer_works")) {
+            (true, _) => Checkpointer::Sleeps,
+            (false, true) => Checkpointer::Works,
+            (false, false) => Checkpointer::Unknown,
+        };
+        let number = |column: &str| row.get::<_, Option<i64>>(column);
+        Ok(Sample {
+            at,
+            generation,
+            in_recovery,
+            lockout: None,
+            access,
+            server_version: settings.server_version,
+            system_id: settings.system_id,
+            segment_bytes: settings.segment_bytes,
+            received: flushed.max(streamed).unwrap_or_default().max(replayed),
+            streamed,
+            replayed,
+            last_commit: number("last_commit").and_then(|time| Timestamp::from_microsecond(time).ok()),
+            checkpoint_at: number("checkpoint_at").and_then(|time| Timestamp::from_second(time).ok()),
+            next_xid: number("next_xid").and_then(|xid| u64::try_from(xid).ok()),
+            wal_file: row.get("wal_file"),
+            synchronous_standby_names: row.get("standby_names"),
+            is_commit_wait_published: commit_wait.is_published(row.get("standby_names"), checkpointer),
+            replay_waits: matches!(startup_waits_for, Some(BETWEEN_TRIES | FOR_RECEIVER)),
+            between_tries: startup_waits_for == Some(BETWEEN_TRIES),
+            replay_paused: row.get("is_paused"),
+            pending_restart: settings.pending_restart,
+            sizes: settings.sizes,
+            receiver: row.get::<_, Option<&str>>("receiver").map(parse).transpose()?,
+            standbys: own_senders().filter(|_| !in_recovery).map(Sender::to_standby).collect(),
+            slots: own_slots().map(|slot| (slot.slot_name.clone(), slot.active)).collect(),
+            stale_slots: own_slots().filter(|slot| slot.is_stale).map(|slot| slot.slot_name.clone()).collect(),
+            logical_slots: Some(slots.iter().filter_map(|slot| slot.to_logical(in_recovery)).collect()),
+            replies: own_senders().filter_map(Sender::to_reply).collect(),
+            allocated_buffers: number("allocated_buffers").map(i64::unsigned_abs),
+            has_active_clients: row.get("has_active_clients"),
+            foreign_senders: senders.iter().filter_map(|sender| sender.to_foreign(&slots)).collect(),
+        })
+    }
 
-/// Takes a sample.
-///
-/// # Errors
-/// [`SqlError`]; the session should then be opened anew.
-pub(super) async fn observe_sample(
-    session: &Session,
-    prepared: &OnceCell<Vec<Statement>>,
-    generation: u64,
-    commit_wait: &CommitWait,
-) -> Result<Sample, SqlError> {
-    let at = Boottime::now();
-    let answers = session
-        .query_all(&[STATE, RECEIVER, STANDBYS, SLOTS, LOGICAL_SLOTS, OWN_ACCESS, FOREIGN_SENDERS], prepared)
-        .await?;
-    let [state, receiver, standbys, slots, logical_slots, access, foreign] = answers.as_slice() else {
-        return Err(SqlError::Timeout);
-    };
-    let access = OwnAccess::read(access.first().ok_or(SqlError::Timeout)?)?;
-    let row = state.first().ok_or(SqlError::Timeout)?;
-    let in_recovery: bool = row.get(0);
-    let receiver = receiver.first().filter(|_| in_recovery).map(read_receiver);
-    let replies = standbys.iter().filter_map(read_reply).collect();
-    let standbys = standbys.iter().filter(|_| !in_recovery).map(read_standby).collect();
-    let startup_waits_for: Option<String> = row.get(10);
-    let between_tries = startup_waits_for.as_deref() == Some(BETWEEN_TRIES);
-    let stale_slots = slots.iter().filter(|row| row.get(2)).map(|row| row.get(0)).collect();
-    let slots = slots.iter().map(|row| (row.get(0), row.get(1))).collect();
-    let streamed = read_lsn(row, 6);
-    let replayed = read_lsn(row, 7).or_else(|| read_lsn(row, 4)).unwrap_or_default();
-    let checkpointer = match (row.get(9), row.get(15)) {
-        (true, _) => Checkpointer::Sleeps,
-        (false, true) => Checkpointer::Works,
-        (false, false) => Checkpointer::Unknown,
-    };
-    Ok(Sample {
-        at,
-        generation,
-        in_recovery,
-        lockout: None,
-        access,
-        server_version: u32::try_from(row.get::<_, i32>(1)).unwrap_or_default(),
-        system_id: row.get(2),
-        segment_bytes: u64::try_from(row.get::<_, i64>(3)).unwrap_or_default(),
-        received: read_lsn(row, 4).unwrap_or_default().max(streamed.unwrap_or_default()).max(replayed),
-        streamed,
-        replayed,
-        last_commit: row.get::<_, Option<i64>>(14).and_then(|time| Timestamp::from_microsecond(time).ok()),
-        checkpoint_at: row.get::<_, Option<i64>>(16).and_then(|time| Timestamp::from_second(time).ok()),
-        next_xid: u64::try_from(row.get::<_, i64>(17)).ok(),
-        wal_file: row.get(5),
-        synchronous_standby_names: row.get(8),
-        is_commit_wait_published: commit_wait.is_published(row.get(8), checkpointer),
-        replay_waits: between_tries || startup_waits_for.as_deref() == Some(FOR_RECEIVER),
-        between_tries,
-        replay_paused: row.get(11),
-        pending_restart: row.get(12),
-        sizes: row.get::<_, Vec<String>>(13).iter().filter_map(|size| read_size(size)).collect(),
-        receiver,
-        standbys,
-        slots,
-        stale_slots,
-        logical_slots: Some(logical_slots.iter().filter_map(|row| read_logical_slot(row, in_recovery)).collect()),
-        replies,
-        has_active_clients: row.get("has_active_clients"),
-        foreign_senders: foreign.iter().map(ForeignSender::read).collect(),
-    })
+    pub(super) fn has_sampled(&self) -> bool {
+        self.prepared.initialized()
+    }
+
+    /// The answer to [`SAMPLE`], and settings that are not older than it.
+    async fn ask(&self, session: &Session) -> Result<(Row, Settings), SqlError> {
+        let known = self.settings.borrow().clone();
+        // The first sample asks for both at once, because each wait is long on a busy machine.
+        let first = async {
+            match known {
+                Some(known) => Ok(known),
+                None => Settings::observe(session).await,
+            }
+        };
+        let (answers, mut settings) = tokio::try_join!(session.query_all(&[SAMPLE], &self.prepared), first)?;
+        let row = answers.into_iter().flatten().next().ok_or(SqlError::Timeout)?;
+        if row.get::<_, &str>("conf_loaded_at") != settings.loaded_at {
+            settings = Settings::observe(session).await?;
+        }
+        self.settings.send_replace(Some(settings.clone()));
+        Ok((row, settings))
+    }
 }
 
 /// What a primary has flushed, and how far its standbys are.
@@ -254,43 +248,16 @@ pub async fn observe_settings(session: &Session, names: &[&str]) -> Result<BTree
     Ok(rows.iter().filter_map(|row| Some((row.get(0), row.get::<_, String>(1).parse().ok()?))).collect())
 }
 
-fn read_size(text: &str) -> Option<(String, u64)> {
-    let (name, value) = text.split_once('=')?;
-    Some((name.to_owned(), value.parse().ok()?))
+fn parse<T: DeserializeOwned>(json: &str) -> Result<T, SqlError> {
+    serde_json::from_str(json).map_err(SqlError::Unreadable)
 }
 
-fn read_lsn(row: &Row, column: usize) -> Option<Lsn> {
-    row.get::<_, Option<String>>(column)?.parse().ok()
+fn parse_list<T: DeserializeOwned>(row: &Row, column: &str) -> Result<Vec<T>, SqlError> {
+    row.get::<_, Vec<&str>>(column).into_iter().map(parse).collect()
 }
 
-fn read_receiver(row: &Row) -> ReceiverSample {
-    ReceiverSample {
-        streaming: row.get(0),
-        silent_ms: u64::try_from(row.get::<_, i64>(1)).unwrap_or_default(),
-        host: row.get(2),
-        pid: row.get(3),
-    }
-}
-
-/// None for a backup, which may be silent for as long as its store is slow.
-fn read_reply(row: &Row) -> Option<Reply> {
-    parse_receiver_name(row.get(0)).1.map(|_| Reply { sender: row.get(4), sent_at: row.get(5) })
-}
-
-/// None for a slot that ends with its session anyway.
-fn read_logical_slot(row: &Row, in_recovery: bool) -> Option<(String, SlotState)> {
-    let (is_temporary, is_invalid, has_failover): (bool, bool, bool) = (row.get(1), row.get(2), row.get(3));
-    // A promoted copy stays marked as synchronized.
-    let is_copy = in_recovery && row.get::<_, bool>(4);
-    let state = match (is_copy, is_temporary) {
-        (false, true) => return None,
-        _ if is_invalid => SlotState::Invalid,
-        (true, true) => SlotState::PendingCopy,
-        (true, false) => SlotState::UsableCopy,
-        _ if has_failover && !in_recovery => SlotState::Failover,
-        _ => SlotState::Local,
-    };
-    Some((row.get(0), state))
+fn read_lsn(row: &Row, column: impl RowIndex + Display) -> Option<Lsn> {
+    row.get::<_, Option<&str>>(column)?.parse().ok()
 }
 
 fn read_standby(row: &Row) -> Standby {

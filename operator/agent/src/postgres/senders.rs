@@ -15,7 +15,6 @@ use pgherd_core::{
     postgres::{conf::REPLICA_TIMEOUT_SECONDS, lsn::Lsn},
 };
 use tokio::time::{Instant, sleep, timeout};
-use tokio_postgres::Row;
 
 use super::{
     process::{StopMode, writes_shutdown_checkpoint},
@@ -40,13 +39,9 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 const WITHOUT_SLOT: &str = "SELECT pid, application_name FROM pg_stat_replication WHERE usename = $1::text AND NOT EXISTS \
     (SELECT FROM pg_replication_slots WHERE active_pid = pid AND NOT temporary)";
 
-/// The query for [`ForeignSender::read`]. A physical sender has no database.
-pub(super) const FOREIGN_SENDERS: &str = "SELECT pid, usename::text, coalesce(host(client_addr), 'this pod'), \
-    EXISTS (SELECT FROM pg_stat_get_activity(sender.pid) WHERE datid IS NULL), \
-    sync_priority > 0 OR EXISTS (SELECT FROM pg_replication_slots WHERE active_pid = pid AND slot_type = 'physical' \
-        AND NOT temporary AND starts_with(slot_name, 'pgherd_')), \
-    coalesce(state IN ('catchup', 'streaming', 'stopping'), false), replay_lsn::text \
-    FROM pg_stat_replication sender WHERE usename <> 'pgherd_replication'";
+/// The physical senders of other roles than pgherd's. A physical sender has no database.
+const OUTSIDE_REPLICAS: &str = "SELECT pid FROM pg_stat_replication sender WHERE usename <> 'pgherd_replication' \
+    AND EXISTS (SELECT FROM pg_stat_get_activity(sender.pid) WHERE datid IS NULL)";
 
 /// A WAL sender whose client is none of pgherd's.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,37 +58,16 @@ pub struct ForeignSender {
     pub replayed: Option<Lsn>,
 }
 
-impl ForeignSender {
-    pub(super) fn read(row: &Row) -> Self {
-        let poses_as_instance = row.get::<_, Option<bool>>(4) == Some(true);
-        let replayed = row.get::<_, Option<&str>>(6).and_then(|lsn| lsn.parse().ok());
-        Self {
-            pid: row.get(0),
-            role: row.get(1),
-            address: row.get(2),
-            is_physical: row.get(3),
-            poses_as_instance,
-            is_streaming: row.get(5),
-            replayed,
-        }
-    }
-}
-
 /// The senders of replicas outside the cluster, if this stop waits for them. Call this before the stop.
 pub(super) async fn observe_outside_replicas(layout: &Layout, mode: StopMode) -> Vec<Pid> {
     if mode != StopMode::ForOutsideReplica {
         return Vec::new();
     }
-    let ask = async { Session::connect_own(layout, "postgres", ASK_TIMEOUT).await?.query(FOREIGN_SENDERS, &[]).await };
+    let ask = async { Session::connect_own(layout, "postgres", ASK_TIMEOUT).await?.query(OUTSIDE_REPLICAS, &[]).await };
     let rows = ask.await.inspect_err(
         |error| tracing::warn!(%error, "failed to list the outside replicas, so the stop does not wait for them"),
     );
-    rows.iter()
-        .flatten()
-        .map(ForeignSender::read)
-        .filter(|sender| sender.is_physical)
-        .map(|sender| Pid::from_raw(sender.pid))
-        .collect()
+    rows.iter().flatten().map(|row| Pid::from_raw(row.get(0))).collect()
 }
 
 /// The senders of backups and copies. Call this before the stop, because a server that stops admits no session.

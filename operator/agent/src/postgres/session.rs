@@ -19,7 +19,7 @@ use super::{
     interface::LocalSession,
     load::observe_load,
     own_access::REPAIR,
-    probe::{Replication, Sample, observe_replication, observe_sample},
+    probe::{Replication, Sample, Sampler, observe_replication},
     roles::{WantedRoles, ensure_app, ensure_pooler, ensure_replication_role},
     sql::{Session, SqlError},
 };
@@ -47,9 +47,8 @@ pub(crate) const KNOWS_FAILOVER: &str = "SELECT current_setting('server_version_
 
 pub(super) struct OwnSession {
     pub(super) session: Session,
-    /// The queries of a sample, once they are prepared.
-    pub(super) sampling: OnceCell<Vec<Statement>>,
-    /// The same for the query of the load.
+    pub(super) sampler: Sampler,
+    /// The query of the load, once it is prepared.
     pub(super) load: OnceCell<Vec<Statement>>,
     pub(super) generation: u64,
     pub(super) layout: Layout,
@@ -71,7 +70,7 @@ impl LocalSession for OwnSession {
     }
 
     async fn sample(&self) -> Result<Sample, SqlError> {
-        observe_sample(&self.session, &self.sampling, self.generation, &self.commit_wait).await
+        self.sampler.observe(&self.session, self.generation, &self.commit_wait).await
     }
 
     async fn observe_load(&self, may_ask_locks: bool) -> Result<Option<LoadSample>, SqlError> {

@@ -56,6 +56,9 @@ pub enum SqlError {
     /// No answer in time.
     #[error("PostgreSQL did not answer in time")]
     Timeout,
+    /// The JSON in an answer does not have the expected fields.
+    #[error("failed to read the answer of PostgreSQL")]
+    Unreadable(#[source] serde_json::Error),
     /// The session's role has lost its rights, so PostgreSQL hides a part of each answer.
     #[error("the role {SUPERUSER} is no superuser")]
     NoSuperuser,

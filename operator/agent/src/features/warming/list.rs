@@ -67,12 +67,17 @@ pub(super) async fn refresh(agent: &Agent, is_urgent: bool) -> Result<(), Warmin
 }
 
 async fn list_own(agent: &Agent, list: &mut PageList, is_urgent: bool) -> Result<(), WarmingError> {
+    let (listed_at, last) = list.own.unwrap_or((Instant::now(), Listing::default()));
+    let is_outdated = |allocated| last.is_outdated(allocated, listed_at.elapsed(), is_urgent);
+    // A new session is costly, so an idle primary opens none.
+    if !is_urgent && !agent.server.sample().and_then(|sample| sample.allocated_buffers).is_some_and(is_outdated) {
+        return Ok(());
+    }
     let session = Session::connect_own(&agent.layout, "postgres", LISTING_TIMEOUT).await?;
     let counted = session.query("SELECT buffers_alloc FROM pg_stat_bgwriter", &[]).await?;
     let allocated = counted.first().map_or(0, |row| row.get::<_, i64>(0).unsigned_abs());
     let began = Instant::now();
-    let (listed_at, last) = list.own.unwrap_or((began, Listing::default()));
-    if !last.is_outdated(allocated, began - listed_at, is_urgent) {
+    if !is_outdated(allocated) {
         return Ok(());
     }
     // The failure is counted first, because a timeout drops this function.

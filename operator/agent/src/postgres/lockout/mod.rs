@@ -104,7 +104,7 @@ impl LockoutWatch {
     /// An open session that takes samples. Those run only short statements and no transaction, so a step can share one.
     fn find_shared_session(&self) -> Option<Arc<OwnSession>> {
         let sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
-        sessions.iter().filter_map(Weak::upgrade).find(|open| open.sampling.initialized() && !open.session.is_closed())
+        sessions.iter().filter_map(Weak::upgrade).find(|open| open.sampler.has_sampled() && !open.session.is_closed())
     }
 }
 

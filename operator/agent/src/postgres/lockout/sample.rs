@@ -105,6 +105,7 @@ impl LockoutWatch {
             stale_slots: Vec::new(),
             foreign_senders: Vec::new(),
             has_active_clients: false,
+            allocated_buffers: None,
             logical_slots: None,
             replies: Vec::new(),
         })

@@ -18,7 +18,7 @@ use crate::{
         interface::LocalSession,
         own_access::OwnAccess,
         own_database::{OWN_DATABASE, STAND_IN, ensure_own_database},
-        probe::{Replication, Sample},
+        probe::{Replication, Sample, Sampler},
         roles::WantedRoles,
         session::OwnSession,
         sql::{Session, SqlError},
@@ -112,7 +112,7 @@ impl FallbackSession {
         let (layout, commit_wait) = (layout.clone(), Arc::clone(&self.watch.commit_wait));
         Ok(Arc::new(OwnSession {
             session,
-            sampling: OnceCell::new(),
+            sampler: Sampler::default(),
             load: OnceCell::new(),
             generation,
             layout,
