@@ -1,7 +1,7 @@
 //! The agent's system calls that only Linux has; it shares some more with `pgherd_backup::os`. The agent runs only in Linux containers.
 //! The substitutes let it compile on a Mac, where it finds no processes in `/proc`.
 
-use std::{fs::File, ops::Range, os::fd::BorrowedFd};
+use std::{fs::File, io, ops::Range, os::fd::BorrowedFd, time::Duration};
 
 use nix::time::ClockId;
 
@@ -11,6 +11,47 @@ pub(crate) const BOOT_CLOCK: ClockId = ClockId::CLOCK_BOOTTIME;
 /// Unlike that of Linux, this clock of macOS goes on while the machine sleeps.
 #[cfg(not(target_os = "linux"))]
 pub(crate) const BOOT_CLOCK: ClockId = ClockId::CLOCK_MONOTONIC;
+
+/// Rings at a time of [`BOOT_CLOCK`], also if the machine has slept through that time.
+#[cfg(target_os = "linux")]
+pub(crate) struct BootAlarm(nix::sys::timerfd::TimerFd);
+
+#[cfg(target_os = "linux")]
+impl BootAlarm {
+    pub(crate) fn new() -> io::Result<Self> {
+        use nix::sys::timerfd::{ClockId, TimerFd, TimerFlags};
+        Ok(Self(TimerFd::new(ClockId::CLOCK_BOOTTIME, TimerFlags::TFD_CLOEXEC)?))
+    }
+
+    /// Replaces the former time.
+    pub(crate) fn set(&self, since_boot: Duration) -> io::Result<()> {
+        use nix::sys::timerfd::{Expiration, TimerSetTimeFlags};
+        Ok(self.0.set(Expiration::OneShot(since_boot.into()), TimerSetTimeFlags::TFD_TIMER_ABSTIME)?)
+    }
+
+    pub(crate) fn wait(&self) -> io::Result<()> {
+        Ok(self.0.wait()?)
+    }
+}
+
+/// macOS has none.
+#[cfg(not(target_os = "linux"))]
+pub(crate) struct BootAlarm(io::ErrorKind);
+
+#[cfg(not(target_os = "linux"))]
+impl BootAlarm {
+    pub(crate) fn new() -> io::Result<Self> {
+        Ok(Self(io::ErrorKind::Unsupported))
+    }
+
+    pub(crate) fn set(&self, _: Duration) -> io::Result<()> {
+        Err(self.0.into())
+    }
+
+    pub(crate) fn wait(&self) -> io::Result<()> {
+        Err(self.0.into())
+    }
+}
 
 /// Asks for a larger buffer. A failure does not matter, because a smaller pipe works as well.
 #[cfg(target_os = "linux")]

@@ -13,7 +13,10 @@ use std::{
     os::unix::{net::UnixDatagram, process::CommandExt},
     path::Path,
     process::{Command, ExitCode, Stdio},
-    sync::mpsc::{self, Receiver, RecvTimeoutError, Sender},
+    sync::{
+        Arc,
+        mpsc::{self, Receiver, RecvTimeoutError, Sender},
+    },
     thread,
     time::Duration,
 };
@@ -28,15 +31,18 @@ use nix::{
 };
 
 use crate::{
-    base::{allocator, clock::Boottime, file_work::remove_stale, layout::Layout},
+    base::{allocator, clock::Boottime, file_work::remove_stale, layout::Layout, os::BootAlarm},
     lease::fencer::{Heartbeat, note_fence, parse_heartbeat},
     postgres::stray,
 };
 
 /// How long PostgreSQL has between SIGQUIT and SIGKILL.
 const QUIT_GRACE: Duration = Duration::from_secs(1);
-/// The deadline is looked at this often: `recv_timeout` counts CLOCK_MONOTONIC, which a suspend stops.
-const TICK: Duration = Duration::from_millis(50);
+/// An alarm rings at the deadline, because `recv_timeout` counts CLOCK_MONOTONIC, which a suspend stops. The supervisor also looks this
+/// often by itself.
+const TICK: Duration = Duration::from_secs(1);
+/// It looks this often if the alarm can't be set.
+const TICK_WITHOUT_ALARM: Duration = Duration::from_millis(50);
 /// What was killed is gone within this time, unless its disk is dead; then the container ends.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Exit code after a fencing that no other agent follows, for `kubectl describe pod`.
@@ -48,6 +54,7 @@ pub const EXIT_AGENT_DIED: u8 = 76;
 enum Incident {
     Signal(Signal),
     Heartbeat(Heartbeat),
+    Alarm,
 }
 
 /// Runs as the container's PID 1 until an agent ends.
@@ -67,12 +74,13 @@ pub fn supervise_in(layout: &Layout, agent_args: &[&str], agents: u32) -> u8 {
 }
 
 fn run(layout: &Layout, agent_args: &[&str], agents: u32) -> io::Result<u8> {
-    let incidents = listen(layout)?;
+    let alarm = BootAlarm::new().ok().map(Arc::new);
+    let incidents = listen(layout, alarm.clone())?;
     let mut left = agents;
     loop {
         left = left.saturating_sub(1);
         let agent = spawn(layout, agent_args)?;
-        match watch(layout, agent, &incidents) {
+        match watch(layout, agent, &incidents, alarm.as_deref()) {
             End::Exit(code) => return Ok(code),
             End::Fenced if left == 0 || !await_gone(layout, agent) => return Ok(EXIT_FENCED),
             // What the last agent still said is about what is gone.
@@ -87,13 +95,16 @@ fn run(layout: &Layout, agent_args: &[&str], agents: u32) -> io::Result<u8> {
 }
 
 /// Blocks the signals and opens the fencer's socket, before there is an agent: none of them may be missed.
-fn listen(layout: &Layout) -> io::Result<Receiver<Incident>> {
+fn listen(layout: &Layout, alarm: Option<Arc<BootAlarm>>) -> io::Result<Receiver<Incident>> {
     SigSet::all().thread_block()?;
     let path = layout.fencer_socket();
     remove_stale(&path)?;
     let socket = UnixDatagram::bind(&path)?;
     let (sender, incidents) = mpsc::channel();
-    let for_signals = sender.clone();
+    let (for_signals, for_alarm) = (sender.clone(), sender.clone());
+    if let Some(alarm) = alarm {
+        thread::Builder::new().name("alarm".into()).spawn(move || forward_alarms(&alarm, &for_alarm))?;
+    }
     thread::Builder::new().name("signals".into()).spawn(move || forward_signals(&for_signals))?;
     thread::Builder::new().name("heartbeats".into()).spawn(move || forward_heartbeats(&socket, &sender))?;
     Ok(incidents)
@@ -120,6 +131,10 @@ fn forward_signals(sender: &Sender<Incident>) {
     }
 }
 
+fn forward_alarms(alarm: &BootAlarm, sender: &Sender<Incident>) {
+    while alarm.wait().is_ok() && sender.send(Incident::Alarm).is_ok() {}
+}
+
 fn forward_heartbeats(socket: &UnixDatagram, sender: &Sender<Incident>) {
     let mut buffer = [0_u8; 64];
     while let Ok(length) = socket.recv(&mut buffer) {
@@ -139,13 +154,18 @@ enum End {
 }
 
 /// The main loop, for as long as one agent lives.
-fn watch(layout: &Layout, agent: Pid, incidents: &Receiver<Incident>) -> End {
+fn watch(layout: &Layout, agent: Pid, incidents: &Receiver<Incident>, alarm: Option<&BootAlarm>) -> End {
     let mut state = State::default();
     loop {
-        match incidents.recv_timeout(TICK) {
+        let tick = match state.deadline {
+            Some(deadline) if alarm.is_none_or(|it| it.set(deadline.since(Boottime(0))).is_err()) => TICK_WITHOUT_ALARM,
+            Some(deadline) => TICK.min(deadline.since(Boottime::now())),
+            None => TICK,
+        };
+        match incidents.recv_timeout(tick) {
             Ok(incident) => state.note(&incident, agent),
             Err(RecvTimeoutError::Timeout) => {}
-            // Both threads are gone: nothing could ever disarm or be told.
+            // All threads are gone: nothing could ever disarm or be told.
             Err(RecvTimeoutError::Disconnected) => {
                 stop_everything(layout, agent);
                 return End::Exit(EXIT_FENCED);
@@ -190,7 +210,7 @@ impl State {
                 let _ = kill(agent, Signal::SIGTERM);
                 self.ends = true;
             }
-            Incident::Signal(_) => {}
+            Incident::Signal(_) | Incident::Alarm => {}
         }
     }
 }
