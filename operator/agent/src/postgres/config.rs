@@ -14,6 +14,7 @@ use pgherd_core::{
     postgres::{
         conf::{ConfInput, StandbyConf, render_conf},
         conf_file::merge_conf,
+        fitting::fit_replay,
         hba::{render_closed_hba, render_hba, render_ident, render_ident_line},
         logical_slots::select_standby_slots,
         timeline::TimelineId,
@@ -37,6 +38,7 @@ use crate::{
         folders::list_names,
         inherited::{keep_inherited, read_text},
         local_state::{sync_folder, write_durably},
+        observe_room,
     },
 };
 
@@ -171,6 +173,9 @@ fn build_conf_input(
         }
     };
     let mut fitted = started.fit(config, segment_bytes);
+    if let (Role::Recovery { archived: true, .. }, Some(room)) = (role, observe_room(layout.place_of_wal())) {
+        fitted.extend(fit_replay(started.size, room, segment_bytes, &config.parameters));
+    }
     fitted.extend(config.logs_json.then(|| ("log_line_prefix".to_owned(), JSON_PREFIX.to_owned())));
     Ok(ConfInput {
         cluster: config.cluster.clone(),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::conf::find_configured;
-use crate::agent_api::InstanceSize;
+use crate::agent_api::{InstanceSize, VolumeRoom};
 
 const MIB: u64 = 1 << 20;
 
@@ -29,6 +29,9 @@ const MOST_WAL: u64 = 4 << 10;
 const LEAST_SEGMENTS: u64 = 5;
 const USUAL_SEGMENT: u64 = 16 * MIB;
 const WAL_SIZES: [&str; 2] = ["max_wal_size", "min_wal_size"];
+/// The `max_wal_size` of a restore is this part of the volume, as long as the second part is free.
+const REPLAY_WAL_PART: u64 = 2;
+const REPLAY_FREE_PART: u64 = 4;
 
 /// The settings that fit such an instance. Nothing of the memory's or the volume's where that is not known, and none that the user sets.
 #[must_use]
@@ -57,6 +60,31 @@ pub fn fit_huge_pages(size: InstanceSize, parameters: &BTreeMap<String, String>)
     const NAME: &str = "huge_pages";
     let is_set = parameters.keys().any(|given| given.eq_ignore_ascii_case(NAME));
     (!size.has_huge_pages && !is_set).then(|| (NAME.to_owned(), "off".to_owned()))
+}
+
+/// Lets the replay of a restore keep more WAL while its volume has `room`. Each restartpoint writes all changed pages again, which takes
+/// a slow disk as long as the WAL itself. `checkpoint_timeout` still limits the work that a power cut can undo.
+///
+/// It is empty when the room gets short. A restartpoint then frees that WAL, but it must first write the shared buffers while the replay
+/// goes on. So the room must also be as large as the instance's memory.
+#[must_use]
+pub fn fit_replay(
+    size: InstanceSize,
+    room: VolumeRoom,
+    segment_bytes: Option<u64>,
+    parameters: &BTreeMap<String, String>,
+) -> Vec<(String, String)> {
+    let Some(volume) = size.volume.map(|claimed| claimed.min(room.size)) else { return Vec::new() };
+    let is_set = parameters.keys().any(|given| WAL_SIZES.iter().any(|name| given.eq_ignore_ascii_case(name)));
+    let is_ample = room.free >= (volume / REPLAY_FREE_PART).max(size.memory.unwrap_or_default());
+    let most = volume / REPLAY_WAL_PART;
+    if is_set || !is_ample || most < LEAST_SEGMENTS * segment_bytes.unwrap_or(USUAL_SEGMENT) {
+        return Vec::new();
+    }
+    // Recycled segments would keep their room after the restore.
+    let settings =
+        [(WAL_SIZES[0], format!("{}MB", (most / MIB).min(i32::MAX as u64))), ("wal_recycle", "off".to_owned())];
+    settings.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
 fn count_connections(parameters: &BTreeMap<String, String>) -> u64 {
@@ -148,6 +176,21 @@ mod tests {
         let size = InstanceSize { memory: None, volume: Some(GIB), ..InstanceSize::default() };
         let fitted = fit_defaults(size, Some(GIB), &BTreeMap::new());
         assert_eq!((fitted["max_wal_size"].as_str(), fitted["min_wal_size"].as_str()), ("5120MB", "5120MB"));
+    }
+
+    #[test]
+    fn a_replay_keeps_more_wal_only_while_there_is_room_and_the_user_has_set_no_size() {
+        let fit = |memory: u64, (size, free): (u64, u64), given: &[&str]| {
+            let instance = InstanceSize { memory: Some(memory * GIB), volume: Some(20 * GIB), has_huge_pages: false };
+            let room = VolumeRoom { size: size * GIB, free: free * GIB, reserved: 0 };
+            let given = given.iter().map(|name| ((*name).to_owned(), "1GB".to_owned())).collect();
+            fit_replay(instance, room, None, &given).into_iter().next().map(|(_, value)| value)
+        };
+        assert_eq!(fit(2, (20, 5), &[]).as_deref(), Some("10240MB"));
+        assert_eq!(fit(2, (500, 50), &[]).as_deref(), Some("10240MB"), "a folder on a large disk");
+        assert_eq!(fit(2, (20, 4), &[]), None);
+        assert_eq!(fit(16, (20, 15), &[]), None, "the buffers could take long to write");
+        assert_eq!(fit(2, (20, 19), &["Max_WAL_Size"]), None);
     }
 
     proptest! {

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use super::outcome::PlannedWal;
 use crate::{
+    base::causes::describe_chain,
     features::{migration::clear_restored, scripts::copy::mask_copy},
     observe::differences::{SourceFiles, find_differences, find_half_dropped},
     postgres::{
@@ -148,6 +149,10 @@ impl Replay<'_> {
                 Ok(sample) if !sample.in_recovery => return Ok(sample),
                 Ok(_) => {}
                 Err(error) => refuse_refusal(agent, &error).await?,
+            }
+            // How much WAL the replay may keep depends on the free room.
+            if let Err(error) = postgres.configure(&self.role).await {
+                tracing::warn!(error = describe_chain(&error), "failed to fit the replay's settings to the volume");
             }
             let progress = self.wal.and_then(PlannedWal::observe_progress);
             agent.board.update(|status| status.progress = progress);
