@@ -153,8 +153,14 @@ impl Board {
 
     /// Changes the status.
     pub fn update<T>(&self, change: impl FnOnce(&mut InstanceStatus) -> T) -> T {
-        let outcome = change(&mut self.status.lock().unwrap_or_else(PoisonError::into_inner));
-        self.updated.notify_waiters();
+        let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = status.clone();
+        let outcome = change(&mut status);
+        // Most updates repeat what is known, and a comparison costs less than the digest of a waiter.
+        if *status != before {
+            drop(status);
+            self.updated.notify_waiters();
+        }
         outcome
     }
 

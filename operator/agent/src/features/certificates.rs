@@ -35,7 +35,7 @@ pub async fn keep_certificates(agent: Arc<Agent>, changed: watch::Sender<u64>) {
     loop {
         let changed_at_ms = [&agent.layout.app, &agent.layout.tls_source].map(|mount| observe_change(mount));
         agent.board.update(|status| status.secrets_changed_at_ms = changed_at_ms.into_iter().max().flatten());
-        sleep(LOOK_EVERY).await;
+        agent.tick(LOOK_EVERY).await;
         match apply_certificates(&agent.layout.tls_source, &agent.layout.tls()) {
             Ok(true) => {
                 tracing::info!("the certificates changed");

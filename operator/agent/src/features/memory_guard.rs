@@ -32,8 +32,10 @@ use crate::{
 
 /// The name of the thread, and of the task in the log and in the metrics.
 const TASK: &str = "memory-guard";
-/// The limit, the spec and the processes are read at least this often.
+/// The limit, the spec and the processes are read at least this often while the memory is tight, and when it becomes so.
 const RENEW_EVERY: Duration = Duration::from_secs(1);
+/// At other times nothing depends on the processes, but the limit and the spec can change.
+const RENEW_WITH_ROOM_EVERY: Duration = Duration::from_secs(5);
 /// After a failure, the guard tries again after this time.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 /// The status tells of an intervention for this long.
@@ -45,7 +47,7 @@ pub fn start(agent: Arc<Agent>) {
     let keep_guarding = move || {
         loop {
             let pause = match catch_unwind(AssertUnwindSafe(|| guard(&agent))) {
-                Ok(Ok(())) => RENEW_EVERY,
+                Ok(Ok(())) => RENEW_WITH_ROOM_EVERY,
                 Ok(Err(error)) => {
                     tracing::warn!(error = %error, "the memory guard has failed, so a large query can get PostgreSQL killed");
                     RETRY_AFTER
@@ -130,7 +132,8 @@ fn watch(mut survey: Survey, helpers: &Helpers) -> io::Result<()> {
             // This choice has no effect, but it keeps the code of a real one in memory.
             black_box(Victims::default().choose(Memory { used: memory.limit, ..memory }, clients, Duration::ZERO));
         }
-        let is_due = surveyed_at.take_if(|at| memory.outdates(survey.memory) || at.elapsed() >= RENEW_EVERY).is_some();
+        let every = if memory.is_tight() { RENEW_EVERY } else { RENEW_WITH_ROOM_EVERY };
+        let is_due = surveyed_at.take_if(|at| memory.outdates(survey.memory) || at.elapsed() >= every).is_some();
         if is_due && helpers.requests.send(()).is_err() {
             return Ok(());
         }

@@ -10,7 +10,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use tokio_postgres::Row;
 
 use crate::{
@@ -44,7 +44,7 @@ const WEAK: &str = "SELECT r.rolname::text, d.datname::text, setting FROM pg_db_
 pub async fn keep_looking(agent: Arc<Agent>) {
     let mut looked: Option<((u64, bool), Instant)> = None;
     loop {
-        sleep(TICK).await;
+        agent.tick(TICK).await;
         let status = agent.board.status();
         if !status.postgres_up
             || status.health.lockout.is_some()

@@ -20,7 +20,7 @@ pub async fn keep_connecting(agent: Arc<Agent>) {
     let (server, layout) = (&agent.server, &agent.layout);
     let socket = locate_socket(layout);
     loop {
-        sleep(CONNECT_EVERY).await;
+        agent.tick(CONNECT_EVERY).await;
         if server.role().is_none() {
             continue;
         }

@@ -12,7 +12,7 @@ use std::{
 
 use nix::errno::Errno;
 use pgherd_core::agent_api::VolumeFault;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::{
     base::{file_work, layout::Layout},
@@ -86,7 +86,7 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
                 }
             }
         }
-        let next = sleep(pause);
+        let next = agent.tick(pause);
         // A short pause means that a failover may be waiting for the next sample.
         if let Some(session) = session.as_deref().filter(|_| pause == SAMPLE_EVERY && load.is_due()) {
             await_sample(&agent, load.look(&agent, session)).await;
@@ -135,7 +135,7 @@ pub async fn keep_proving_the_disk(agent: Arc<Agent>) {
             Ok(written_at) => wal_written_at = written_at,
             Err(error) => tracing::warn!(error = %error, "the test write to the volume did not finish"),
         }
-        sleep(Duration::from_secs(1)).await;
+        agent.tick(Duration::from_secs(1)).await;
     }
 }
 

@@ -7,7 +7,7 @@ use pgherd_core::{
     cluster::register::Term,
     watchdog::Watchdog,
 };
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::{postgres::config::Role, state::agent::Agent};
 
@@ -21,7 +21,7 @@ pub async fn keep_showing(agent: Arc<Agent>) {
     let mut watchdog = Watchdog::new(Instant::now());
     let (mut bytes_before, mut shown, mut promotion) = (None, agent.board.status().work, None);
     loop {
-        sleep(SHOW_EVERY).await;
+        agent.tick(SHOW_EVERY).await;
         let kind =
             find_kind(&agent).filter(|kind| *kind != WorkKind::Promotion || is_first_promotion(&agent, &mut promotion));
         let seen = kind.map(|kind| (kind, postgres.activity()));

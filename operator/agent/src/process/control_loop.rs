@@ -6,6 +6,7 @@ use std::time::Duration;
 use pgherd_core::{agent_api::Phase, cluster::register::Register};
 use tokio::time::{Instant, sleep};
 
+use super::calm::Calm;
 use crate::{
     base::{causes::describe_chain, clock::wall_time},
     decide::{DataView, LocalInput, LocalStep, PostgresView, decide_local, is_for_primaries, retries::Retries},
@@ -16,7 +17,7 @@ use crate::{
     volume,
 };
 
-/// It looks at least this often.
+/// It looks at least this often, unless the instance is [`Calm`].
 const TURN: Duration = Duration::from_millis(500);
 /// The longest pause after a step that failed.
 const MAX_BACKOFF: Duration = Duration::from_secs(15);
@@ -33,7 +34,7 @@ const UNREADABLE_AFTER: u32 = 2;
 pub async fn run(agent: &Agent) {
     let mut register = agent.lease.register.subscribe();
     let mut config = agent.config_changes();
-    let mut retries = Retries::default();
+    let (mut retries, mut calm) = (Retries::default(), Calm::default());
     while !agent.shutdown.is_cancelled() {
         agent.beat();
         // In this order, and not by chance: the same happens again where time is simulated.
@@ -46,7 +47,8 @@ pub async fn run(agent: &Agent) {
         tokio::select! {
             biased;
             () = agent.shutdown.cancelled() => return,
-            () = sleep(pause) => {}
+            () = calm.rest(agent, TURN), if pause == TURN => {}
+            () = sleep(pause), if pause != TURN => {}
             // A server that ends wakes the loop: one that was started in vain must not cut the pause after that short.
             () = agent.wake.notified(), if pause <= MAX_WAIT => {}
             _ = register.changed() => {}

@@ -20,7 +20,7 @@ use pgherd_core::{
 };
 use tokio::{
     sync::{Notify, watch},
-    time::Instant,
+    time::{Instant, Sleep, sleep},
 };
 use tokio_util::sync::CancellationToken;
 
@@ -113,6 +113,7 @@ pub struct Agent {
     config: watch::Receiver<Arc<InstanceConfig>>,
     beat: AtomicU64,
     hurries_until: AtomicU64,
+    started_at: Instant,
 }
 
 impl Agent {
@@ -156,6 +157,7 @@ impl Agent {
             timeouts: Timeouts::default(),
             config,
             beat: AtomicU64::new(Boottime::now().0),
+            started_at: Instant::now(),
             hurries_until: AtomicU64::new(0),
         }
     }
@@ -188,6 +190,13 @@ impl Agent {
     pub fn pace(&self, usual: Duration) -> Duration {
         let hurries = Boottime::now().0 < self.hurries_until.load(Ordering::SeqCst);
         if hurries { usual.min(HURRIED_PAUSE) } else { usual }
+    }
+
+    /// Sleeps until the next multiple of `period` since the agent's start, so at most for that long. The tasks that look at something
+    /// again and again then wake up together. On an idle instance, to wake up costs more than their work.
+    pub fn tick(&self, period: Duration) -> Sleep {
+        let passed = self.started_at.elapsed().as_nanos().checked_rem(period.as_nanos()).unwrap_or_default();
+        sleep(period.saturating_sub(Duration::from_nanos_u128(passed)))
     }
 
     /// The control loop is alive.

@@ -135,6 +135,11 @@ impl Server {
         self.last_sample().filter(|sample| Boottime::now().since(sample.at) <= SAMPLE_MAX_AGE)
     }
 
+    /// It changes with each sample.
+    pub(crate) fn subscribe_to_samples(&self) -> watch::Receiver<Option<Sample>> {
+        self.samples.subscribe()
+    }
+
     /// The last sample of the process that runs now, however old it is.
     #[must_use]
     pub fn last_sample(&self) -> Option<Sample> {

@@ -4,8 +4,6 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use tokio::time::sleep;
-
 use super::retained_wal;
 use crate::{
     base::{causes::describe_chain, file_work, layout::Layout},
@@ -21,7 +19,7 @@ pub async fn keep_counting(agent: &Agent) {
     agent.board.update(|status| _ = status.archive.left_over_term.get_or_insert_default());
     loop {
         show_count(agent).await;
-        sleep(EVERY).await;
+        agent.tick(EVERY).await;
     }
 }
 

@@ -9,7 +9,7 @@ use pgherd_core::{
     backup::{record::StoreConfig, resume::CurrentDatabase},
     cluster::used_restores::UsedRestores,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::owner::{claim_again, validate_own};
 use crate::{
@@ -58,7 +58,7 @@ struct Round {
 /// Runs until the pod is told to end. A pod of a deleted cluster must not refuse the cluster that replaces it.
 pub async fn keep_present(agent: Arc<Agent>) {
     let (mut last, mut due) = (None, None);
-    while agent.shutdown.run_until_cancelled(sleep(TICK)).await.is_some() {
+    while agent.shutdown.run_until_cancelled(agent.tick(TICK)).await.is_some() {
         let Some(round) = Round::observe(&agent) else { continue };
         if last.as_ref() == Some(&round) && due.is_none_or(|due| Instant::now() < due) {
             continue;

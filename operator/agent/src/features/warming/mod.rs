@@ -12,7 +12,7 @@ use pgherd_core::{
     agent_api::{Phase, Warming},
     cluster::register::Term,
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 pub(crate) use self::list::answer_replica;
 use self::read::Reader;
@@ -104,8 +104,8 @@ impl Task<'_> {
     }
 
     async fn work_in_background(&mut self) {
-        sleep(LOOK_EVERY).await;
         let agent = self.agent;
+        agent.tick(LOOK_EVERY).await;
         if agent.config().skips_warming || !is_calm(agent) {
             return;
         }

@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use pgherd_core::{agent_api::InstanceConfig, postgres::parameters::LIBRARIES};
-use tokio::time::sleep;
 
 use super::{TICK, TIMEOUT};
 use crate::{
@@ -37,7 +36,7 @@ pub(super) async fn keep_reporting(agent: &Agent) {
             agent.board.update(|status| status.health.extension_uses.clone_from(&uses));
             reported = uses;
         }
-        sleep(TICK).await;
+        agent.tick(TICK).await;
     }
 }
 

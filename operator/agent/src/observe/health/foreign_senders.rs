@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use nix::unistd::Pid;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, timeout};
 
 use super::{TICK, TIMEOUT};
 use crate::{
@@ -16,7 +16,6 @@ use crate::{
     volume::is_wal_volume_scarce,
 };
 
-const LOOK_EVERY: Duration = Duration::from_millis(200);
 const REPORT_FOR: Duration = Duration::from_secs(600);
 
 /// The physical slots of others that hold more WAL than `wal_keep_size` does anyway. pgherd's own backups have temporary slots.
@@ -29,9 +28,10 @@ const DROP_SLOT: &str =
 
 /// Disconnects clients that pose as instances, and replicas that the spec no longer admits. Never ends.
 pub(super) async fn keep_ending(agent: &Agent) {
-    let mut reported_at: Option<Instant> = None;
+    let (mut samples, mut reported_at) = (agent.server.subscribe_to_samples(), None::<Instant>);
     loop {
-        sleep(LOOK_EVERY).await;
+        // Without a sample, the report must end all the same.
+        let _ = timeout(TICK, samples.changed()).await;
         let senders = agent.server.sample().map(|sample| sample.foreign_senders).unwrap_or_default();
         for ForeignSender { pid, role, address, is_physical, poses_as_instance, .. } in senders {
             let is_admitted =
@@ -62,7 +62,7 @@ pub(super) async fn keep_ending(agent: &Agent) {
 /// `max_slot_wal_keep_size` bounds the slot of an outside replica, but the data may have left less room than that. Never ends.
 pub(super) async fn keep_room(agent: &Agent) {
     loop {
-        sleep(TICK).await;
+        agent.tick(TICK).await;
         let sample = agent.server.sample().filter(|_| agent.config().outside_replica.is_some());
         if let Some(sample) = sample.filter(|sample| is_wal_volume_scarce(&agent.layout, sample.segment_bytes))
             && let Err(error) = drop_heavy_slots(agent, &sample.received.to_string()).await

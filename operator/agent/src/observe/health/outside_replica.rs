@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pgherd_core::{agent_api::OutsideReplicaReport, cluster::standby::outside_replica::ReplayWatch};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::{postgres::probe::Sample, state::agent::Agent};
 
@@ -13,7 +13,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 pub(super) async fn keep_reporting(agent: &Agent) {
     let (began, mut watch, mut reported) = (Instant::now(), ReplayWatch::default(), None);
     loop {
-        sleep(LOOK_EVERY).await;
+        agent.tick(LOOK_EVERY).await;
         let (config, now_ms) = (agent.config(), u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX));
         let of_primary = config.outside_replica.as_ref().zip(agent.server.sample().filter(|it| !it.in_recovery));
         let found = of_primary.map(|(login, sample)| judge(&login.role, &sample, &mut watch, now_ms));

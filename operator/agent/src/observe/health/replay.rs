@@ -5,7 +5,6 @@ use pgherd_core::{
     cluster::lag::{LagMeter, ReplaySample},
     postgres::lsn::Lsn,
 };
-use tokio::time::sleep;
 use tokio_postgres::Row;
 
 use super::{TICK, TIMEOUT};
@@ -71,7 +70,7 @@ fn find_primary_position(agent: &Agent) -> Option<Lsn> {
 /// Reports what the replay waits for while it stands still; never ends.
 pub(super) async fn keep_explaining(agent: &Agent) {
     loop {
-        sleep(TICK).await;
+        agent.tick(TICK).await;
         let status = agent.board.status();
         if !status.postgres_up || status.health.lag.is_none_or(|lag| lag.standing_ms < NOTICEABLE_LAG_MS) {
             continue;

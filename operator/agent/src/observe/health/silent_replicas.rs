@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 
 use nix::unistd::Pid;
 use pgherd_core::postgres::conf::REPLICA_TIMEOUT_SECONDS;
-use tokio::time::sleep;
 
 use crate::{
     base::clock::Boottime,
@@ -33,7 +32,7 @@ impl Silences {
 pub(super) async fn keep_disconnecting(agent: &Agent) {
     let mut silences = Silences::default();
     loop {
-        sleep(LOOK_EVERY).await;
+        agent.tick(LOOK_EVERY).await;
         // A server that does not answer in time may not have read the replies either.
         let Some(sample) = agent.server.sample() else {
             silences = Silences::default();

@@ -1,7 +1,5 @@
 //! Reports a tablespace as soon as a user has created it, because no cluster can be restored from a backup that has one.
 
-use tokio::time::sleep;
-
 use super::TICK;
 use crate::{
     base::{causes::describe_chain, file_work},
@@ -23,6 +21,6 @@ pub(super) async fn keep_reporting(agent: &Agent) {
             }
             Err(error) => tracing::warn!(error, "failed to look for tablespaces"),
         }
-        sleep(TICK).await;
+        agent.tick(TICK).await;
     }
 }

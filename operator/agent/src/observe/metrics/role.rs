@@ -4,7 +4,6 @@
 use std::{sync::Arc, time::Duration};
 
 use pgherd_core::{agent_api::METRICS_ROLE, postgres::roles::tenants::LOCAL_GROUP};
-use tokio::time::sleep;
 
 use crate::{
     postgres::{
@@ -23,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) async fn keep_role(agent: Arc<Agent>) {
     let mut made_for = None;
     loop {
-        sleep(TICK).await;
+        agent.tick(TICK).await;
         let has_queries = agent.config().monitoring.as_ref().is_some_and(|monitoring| !monitoring.queries.is_empty());
         let status = agent.board.status();
         let generation = agent.server.postgres.generation();
