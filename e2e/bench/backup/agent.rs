@@ -24,7 +24,8 @@ use tokio::{
     sync::watch,
 };
 
-/// PostgreSQL gets 512 MB of shared buffers and a `max_wal_size` of 1 GB from this. `peers/pgbackrest.sh` sets the same.
+/// PostgreSQL gets 512 MB of shared buffers and a `max_wal_size` of 1 GB from this. `peers/pgbackrest.sh` sets the same. The agent raises
+/// the latter during a replay.
 const SIZE: InstanceSize = InstanceSize { memory: Some(2 << 30), volume: Some(10 << 30), has_huge_pages: false };
 const POD: &str = "copy-0";
 

@@ -119,7 +119,7 @@ pub(crate) struct Ratio {
 }
 
 /// The median; of an even number of values the mean of the middle ones.
-fn median(mut values: Vec<f64>) -> Option<f64> {
+pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
     values.sort_by(f64::total_cmp);
     let middle = values.len() / 2;
     let upper = *values.get(middle)?;

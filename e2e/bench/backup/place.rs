@@ -105,9 +105,14 @@ impl Place {
     /// A program inside, as the user postgres, on a side's account. It becomes the process that is started: whoever kills that
     /// kills it.
     pub(crate) fn command(&self, side: Side, program: &[&str]) -> Command {
-        let mut command = Command::new("sh");
-        command.args(["-c", r#"echo $$ >"$1" && shift && exec "$@""#, "sh"]);
-        command.arg(self.groups.join(side.name()).join("cgroup.procs"));
+        self.command_within(side, None, program)
+    }
+
+    /// The same in a further control group, which has a limit.
+    pub(crate) fn command_within(&self, side: Side, limited: Option<&Path>, program: &[&str]) -> Command {
+        let (mut command, own) = (Command::new("sh"), self.groups.join(side.name()));
+        command.args(["-c", r#"echo $$ >"$1" && echo $$ >"$2" && shift 2 && exec "$@""#, "sh"]);
+        command.args([&own, limited.unwrap_or(&own)].map(|group| group.join("cgroup.procs")));
         command.arg("nsenter").arg(side.host().nsenter_flag());
         command.args(["chroot", USER]).arg(&self.root).args(program);
         command.env_clear().env("PATH", PATH).env("HOME", "/work/home").env("LANG", "C.UTF-8");

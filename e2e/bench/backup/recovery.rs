@@ -17,7 +17,7 @@ use serde::Serialize;
 
 use crate::{
     archiving::start_stand_in,
-    figures::Figures,
+    figures::{Figures, median},
     link::Link,
     meter::Meter,
     peers::{BY_HAND, PGHERD, Peer},
@@ -29,6 +29,7 @@ use crate::{
 
 /// As in `run.sh`.
 const DISK_BYTES_PER_SECOND: f64 = 125e6;
+const PGBACKREST: &str = "pgbackrest";
 const PORT: &str = "PGPORT=5433";
 const TIMEOUT: Duration = Duration::from_secs(1_800);
 const POLL: Duration = Duration::from_millis(20);
@@ -52,6 +53,9 @@ pub(crate) struct RecoveryArgs {
     /// The kernel's counters of the disk at /work/limited, if `run.sh` could make one.
     #[arg(long)]
     limited_disk: Option<PathBuf>,
+    /// A control group with the memory of a pod of 2 GiB, if `run.sh` could make one. Each tool recovers in it.
+    #[arg(long)]
+    limited_memory: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
@@ -92,6 +96,21 @@ impl Recovery {
             "| {peer} | {bottleneck:?} | {seconds:.1} | {replay:.1} | {startup_cpu:.1}, {cpu_per_core:.1}, {disk:.1} | {ratio:.2} | {memory} |"
         )
     }
+
+    /// The ratios of pgherd's medians to pgBackRest's, with a line for each bottleneck.
+    pub(crate) fn compare(all: &[Self]) -> Vec<String> {
+        let describe = |bottleneck: &Bottleneck| {
+            let ratio = |part: fn(&Self) -> f64| {
+                let of = |peer| all.iter().filter(move |it| it.peer == peer && it.bottleneck == *bottleneck).map(part);
+                Some(median(of(PGHERD).collect())? / median(of(PGBACKREST).collect())?)
+            };
+            let (whole, replay) = (ratio(|it| it.seconds)?, ratio(|it| it.replay)?);
+            Some(format!(
+                "{bottleneck:?}: the recovery takes {whole:.2} of pgBackRest's time, and the replay {replay:.2}"
+            ))
+        };
+        Bottleneck::value_variants().iter().filter_map(describe).collect()
+    }
 }
 
 /// The tools take turns. The log of each recovery stays in `out`.
@@ -103,10 +122,12 @@ pub(crate) async fn measure_all(
     out: &Path,
     figures: &mut Figures,
 ) -> Result<()> {
-    let mut peers: Vec<&Peer> =
-        here.iter().copied().filter(|peer| [PGHERD, "pgbackrest"].contains(&peer.name)).collect();
+    let mut peers: Vec<&Peer> = here.iter().copied().filter(|peer| [PGHERD, PGBACKREST].contains(&peer.name)).collect();
     if peers.is_empty() {
         return Ok(());
+    }
+    if args.limited_memory.is_none() {
+        figures.absent.insert("a recovery's memory limit".into(), "it needs cgroup v1".into());
     }
     let digest = fill_store(place, args, &peers).await?;
     peers.extend(args.by_hand.then_some(&BY_HAND));
@@ -123,7 +144,8 @@ pub(crate) async fn measure_all(
         link.apply(place).await?;
         for (run, peer) in (1..=runs).flat_map(|run| peers.iter().map(move |peer| (run, peer))) {
             let log = out.join(format!("recovery-{}-{bottleneck:?}-{run}.log", peer.name));
-            let recovery = recover(place, peer, (bottleneck, counters), &log, &digest).await?;
+            let recovery =
+                recover(place, peer, (bottleneck, counters), args.limited_memory.as_deref(), &log, &digest).await?;
             println!("{}", recovery.render());
             figures.recoveries.push(recovery);
             figures.keep(out)?;
@@ -178,6 +200,7 @@ async fn recover(
     place: &Place,
     peer: &Peer,
     (bottleneck, counters): (Bottleneck, Option<&Path>),
+    memory: Option<&Path>,
     log: &Path,
     digest: &str,
 ) -> Result<Recovery> {
@@ -189,8 +212,11 @@ async fn recover(
     place.run(Side::Other, &["sync", "-f", "/work/limited", "/work"]).await?;
     let program = ["env", PORT, &format!("RESTORED={folder}"), "bash", "/opt/peers/call.sh", peer.name, "recover"];
     let (written, meter) = (count_written(counters)?, Meter::start(place)?);
-    let mut child =
-        place.command(Side::Client, &program).stdout(Stdio::from(file.try_clone()?)).stderr(file).spawn()?;
+    let mut child = place
+        .command_within(Side::Client, memory, &program)
+        .stdout(Stdio::from(file.try_clone()?))
+        .stderr(file)
+        .spawn()?;
     let pid = child.id().ok_or("the recovery has no process")?;
     let opening = async {
         let mut looks = tokio::time::interval(POLL);

@@ -9,6 +9,7 @@ OUT=$(cd "$HERE/../.." && pwd)/target/bench
 # As in place.rs.
 NETWORKS=/run
 BLKIO=/sys/fs/cgroup/blkio
+MEMORY=/sys/fs/cgroup/memory
 
 # add_host NAME SUBNET : a network namespace, joined to this one by a link that has the host's name on this side.
 add_host() {
@@ -60,6 +61,14 @@ add_limited_disk() {
   limit_disk 125000000 3000
 }
 
+# A pod's limit also holds for the kernel's cache of its files.
+add_limited_memory() {
+  [ -w "$MEMORY/cgroup.procs" ] || return 0
+  POD_GROUP=$MEMORY/${GROUPS_DIR##*/}
+  mkdir "$POD_GROUP"
+  echo 2G >"$POD_GROUP/memory.limit_in_bytes"
+}
+
 # Inside the namespaces, as their first process.
 inside() {
   mount --bind "$BIN" "$ROOT/opt/bin"
@@ -75,6 +84,7 @@ inside() {
     mount "$DISK" "$ROOT/work/limited"
     set -- --limited-disk "/sys/class/block/${DISK##*/}/stat" "$@"
   fi
+  if [ -n "$POD_GROUP" ]; then set -- --limited-memory "$POD_GROUP" "$@"; fi
   exec "$WORK/bin/bench-backup" run --root "$ROOT" --groups "$GROUPS_DIR" --out "$OUT" --pgherd "$PGHERD" "$@"
 }
 
@@ -180,6 +190,7 @@ clean_up() {
     done
     rmdir "$GROUPS_DIR"
   fi
+  if [ -n "$POD_GROUP" ]; then until_ok 60 "the end of what runs in $POD_GROUP" rmdir "$POD_GROUP"; fi
   if [ -n "$DISK" ]; then
     limit_disk 0 0
     losetup --detach "$DISK"
@@ -199,14 +210,16 @@ main() {
   GROUPS_DIR=$GROUPS_DIR/pgherd-bench-${WORK##*.}
   INSIDE=
   DISK=
+  POD_GROUP=
   trap clean_up EXIT
   trap 'exit 130' INT TERM HUP
   mkdir "$GROUPS_DIR"
   prepare "$program" "$pgherd"
   add_limited_disk
+  add_limited_memory
   mkdir -p "$OUT"
   PGHERD=$pgherd
-  export ROOT WORK GROUPS_DIR PGHERD DISK
+  export ROOT WORK GROUPS_DIR PGHERD DISK POD_GROUP
   unshare --mount --net --pid --fork --kill-child --mount-proc "${BASH_SOURCE[0]}" --inside "$@" &
   INSIDE=$!
   wait "$INSIDE" || rc=$?

@@ -40,6 +40,7 @@ pub(crate) fn render(figures: &Figures) -> String {
     lines.extend(figures.levels.iter().flat_map(render_levels));
     lines.extend((!figures.recoveries.is_empty()).then(|| Recovery::HEAD.to_owned()));
     lines.extend(figures.recoveries.iter().map(Recovery::render));
+    lines.extend(Recovery::compare(&figures.recoveries));
     lines.push(String::new());
     lines.extend(figures.absent.iter().map(|(name, why)| format!("not measured: {name}: {why}")));
     lines.extend(figures.failures.iter().map(|failure| format!("FAILED: {failure}")));
