@@ -6,17 +6,22 @@
 mod busy;
 mod consumer;
 mod figures;
+mod hosted;
+mod idle;
 mod migration;
 mod pgbench;
 mod planned_move;
 mod pooled_loss;
+mod processor;
 mod psql;
 mod readers;
+mod replay;
 mod reset;
 mod restore;
 mod switchovers;
 mod upgrade;
 mod ways;
+mod writes;
 
 use clap::Parser;
 use figures::{Figures, Run};
@@ -107,9 +112,13 @@ async fn main() -> Result<()> {
         (consumer::NAME, consumer::measure(&client, cli.runs).boxed_local()),
         (upgrade::NAME, upgrade::measure(&client).boxed_local()),
         (migration::NAME, migration::measure(&client).boxed_local()),
+        (hosted::NAME, hosted::measure(&client).boxed_local()),
         (planned_move::NAME, planned_move::measure(&client).boxed_local()),
         (restore::NAME, restore::measure(&client).boxed_local()),
+        (replay::NAME, replay::measure(&client, cli.runs).boxed_local()),
         (reset::NAME, reset::measure(&client).boxed_local()),
+        (idle::NAME, idle::measure(&client, cli.runs).boxed_local()),
+        (writes::NAME, writes::measure(&client, cli.runs).boxed_local()),
         (busy::NAME, busy::measure(&client).boxed_local()),
     ];
     for (name, part) in parts.into_iter().filter(|(name, _)| cli.is_chosen(name)) {

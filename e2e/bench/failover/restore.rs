@@ -58,7 +58,7 @@ async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     await_restore(&cluster).await?;
     let total = asked.elapsed().as_secs_f64();
     let outage = Duration::from_millis(writer.wait_progress(20).await?.longest_gap_ms).as_secs_f64();
-    let replay = observe_replay().await?.as_secs_f64();
+    let replay = observe_replay(NAMESPACE, POD).await?.as_secs_f64();
     let ratio = outage / replay;
     println!("{NAME}: {total:.1} s in all, {outage:.1} s without a write, {replay:.1} s of replay, ratio {ratio:.2}");
     if ratio <= GOAL { Ok(()) } else { Err(format!("{NAME}: the ratio is {ratio:.2} (goal {GOAL})").into()) }
@@ -85,9 +85,13 @@ async fn write_wal() -> Result<()> {
     while position(NAMESPACE, POD).await?.bytes_since(start) < WAL_BYTES {
         psql(NAMESPACE, POD, "app", BATCH).await?;
     }
+    await_archive(NAMESPACE, POD).await
+}
+
+pub(crate) async fn await_archive(namespace: &str, pod: &str) -> Result<()> {
     until("the WAL to be archived", TIMEOUT, async || {
         let count = "SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%.ready'";
-        let waiting = psql(NAMESPACE, POD, "postgres", count).await?;
+        let waiting = psql(namespace, pod, "postgres", count).await?;
         Ok(if waiting == "0" { Polled::Done(()) } else { Polled::NotYet(format!("{waiting} segments wait")) })
     })
     .await
@@ -109,8 +113,8 @@ async fn await_restore(cluster: &Cluster) -> Result<()> {
 }
 
 /// The time between two lines of PostgreSQL's log. The download of the small backup is not part of it.
-async fn observe_replay() -> Result<Duration> {
-    let log = kubectl(NAMESPACE, &["logs", POD, "-c", "postgres", "--timestamps"]).await?;
+pub(crate) async fn observe_replay(namespace: &str, pod: &str) -> Result<Duration> {
+    let log = kubectl(namespace, &["logs", pod, "-c", "postgres", "--timestamps"]).await?;
     let find = |words: &str| -> Result<Timestamp> {
         let line = log.lines().find(|line| line.contains(words)).ok_or_else(|| format!("the log lacks {words:?}"))?;
         Ok(line.split(' ').next().unwrap_or_default().parse()?)
