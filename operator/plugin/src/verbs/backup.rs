@@ -14,6 +14,9 @@ use crate::{
     wait::{self, Step},
 };
 
+/// From this size on, PostgreSQL's one WAL sender holds a streamed backup up for minutes (docs/backup.md).
+const LOCAL_PAYS_FROM: u64 = 100_000_000_000;
+
 pub(crate) async fn run(session: &Session, change: &Change) -> Result<i32> {
     let cluster = session.api.get(CLUSTERS, &change.name).await?;
     require_store(&cluster)?;
@@ -40,11 +43,21 @@ pub(crate) async fn run(session: &Session, change: &Change) -> Result<i32> {
     };
     session.note_begun(backup.name(), &format!("kubectl get pgb {}", backup.name()));
     let backup = wait::follow(session, BACKUPS, backup.name(), async |backup: &Value| judge(backup)).await?;
+    advise_method(&backup, &cluster).map_or(Ok(()), |hint| session.say(hint))?;
     if session.wants_json {
         session.print_object(&json!({"cluster": change.name, "backup": backup.name()}))
     } else {
         Ok(DONE)
     }
+}
+
+/// A user who has named a method has made that choice already.
+fn advise_method(backup: &Value, cluster: &Value) -> Option<&'static str> {
+    let status = &backup["status"];
+    let is_large = status.text("kind") == "Full" && status["bytesDone"].as_u64() >= Some(LOCAL_PAYS_FROM);
+    (is_large && status.text("method") == "Stream" && cluster.at("spec.backup.method").is_null()).then_some(
+        "Hint: a backup of this size is faster with spec.backup.method: Local, if the instance has cores to spare.",
+    )
 }
 
 fn judge(backup: &Value) -> Result<Step> {
@@ -72,6 +85,18 @@ fn judge(backup: &Value) -> Result<Step> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_local_method_is_advised_only_for_a_large_stream_that_nobody_has_chosen() {
+        let is_advised = |bytes: u64, method: &str, chosen: Value| {
+            let backup = json!({"status": {"kind": "Full", "method": method, "bytesDone": bytes}});
+            advise_method(&backup, &json!({"spec": {"backup": {"method": chosen}}})).is_some()
+        };
+        assert!(is_advised(LOCAL_PAYS_FROM, "Stream", Value::Null));
+        assert!(!is_advised(LOCAL_PAYS_FROM - 1, "Stream", Value::Null));
+        assert!(!is_advised(LOCAL_PAYS_FROM, "Local", Value::Null));
+        assert!(!is_advised(LOCAL_PAYS_FROM, "Stream", json!("Stream")));
+    }
 
     #[test]
     fn only_a_restorable_backup_is_a_success() {
