@@ -53,7 +53,7 @@ impl Cut {
     /// New pods mount the disks again.
     pub(crate) async fn restore_power(&self) -> Result<()> {
         let instances = format!("--selector=pgherd.dev/cluster={},app.kubernetes.io/name=postgresql", self.cluster);
-        kubectl(&self.namespace, &["delete", "pod", "--grace-period=1", &instances]).await.map(drop)
+        delete_pods(&self.namespace, &[&instances]).await
     }
 
     /// A cut that has lost nothing proves nothing.
@@ -79,16 +79,28 @@ pub(crate) async fn cut_with_cache(scene: &Scene) -> Result<()> {
 
 /// Writes must return without help.
 pub(crate) async fn cut(scene: &Scene) -> Result<()> {
-    let (mut delete, mut processes) = (vec!["delete", "pod", "--grace-period=1"], Vec::new());
+    let (mut pods, mut processes) = (Vec::new(), Vec::new());
     for member in &scene.before.members {
-        delete.push(&member.pod);
+        pods.push(member.pod.as_str());
         let all = [Kind::Supervisor, Kind::Agent, Kind::Postmaster, Kind::Backend];
         processes.extend(scene.container(&member.pod)?.pids(&all));
     }
     // A stopped process can't shut down, so the kubelet kills it.
     containers::send("STOP", &processes).await?;
-    kubectl(scene.namespace(), &delete).await?;
+    delete_pods(scene.namespace(), &pods).await?;
     wait_return(scene).await
+}
+
+/// Waits until the chosen pods are gone. kubectl's own wait can hang if a successor takes a pod's name at once.
+async fn delete_pods(namespace: &str, chosen: &[&str]) -> Result<()> {
+    let list = ["get", "pod", "-o=jsonpath={..metadata.uid}"];
+    let doomed = kubectl(namespace, &[&list, chosen].concat()).await?;
+    kubectl(namespace, &[&["delete", "pod", "--grace-period=1", "--wait=false"], chosen].concat()).await?;
+    until("the pods to be gone", TIMEOUT, async || {
+        let present = kubectl(namespace, &list).await?;
+        Ok(Polled::done_if(doomed.split_whitespace().all(|uid| !present.contains(uid)), || present.clone()))
+    })
+    .await
 }
 
 async fn wait_return(scene: &Scene) -> Result<()> {
