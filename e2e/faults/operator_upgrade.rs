@@ -1,6 +1,8 @@
 //! `make e2e-upgrade`: this operator takes over a cluster and its backups from an earlier one, while a client writes. Then the
-//! earlier operator returns, and this one takes over again.
+//! earlier operator returns, and this one takes over again. A pooler and a migration have clients of their own meanwhile.
 
+mod following;
+mod pooled;
 mod stuck_archives;
 
 use std::{path::Path, time::Duration};
@@ -20,12 +22,14 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
+use self::{following::Following, pooled::Pooled};
 use crate::{
     object_store::{single, take_backup, wait_archived},
     scene::{claim, postmasters},
 };
 
 const NAMESPACE: &str = "operator-upgrade";
+const NAMESPACES: [&str; 4] = [NAMESPACE, stuck_archives::NAMESPACE, pooled::NAMESPACE, following::NAMESPACE];
 const DIGEST: &str = "SELECT count(*) || ' ' || sum(hashtext(l::text)::bigint) FROM ledger l";
 /// For so long the new operator is watched for a restart that it must not make.
 const WATCH: Duration = Duration::from_secs(15);
@@ -34,15 +38,20 @@ const WATCH: Duration = Duration::from_secs(15);
 pub(crate) async fn run_from(earlier: &Path) -> Result<()> {
     let client = cluster::connect().await?;
     uninstall().await?;
-    let both = async |_: &str| with_namespace(NAMESPACE, async |_| upgrade(&client, earlier).await).await;
-    let outcome = with_namespace(stuck_archives::NAMESPACE, both).await;
+    let outcome = upgrade_within(&NAMESPACES, &client, earlier).await;
     outcome.and(cluster::install_operator_of(None).await)
+}
+
+async fn upgrade_within(namespaces: &[&str], client: &Client, earlier: &Path) -> Result<()> {
+    let [first, rest @ ..] = namespaces else { return upgrade(client, earlier).await };
+    with_namespace(first, async |_| Box::pin(upgrade_within(rest, client, earlier)).await).await
 }
 
 /// The earlier version must find none of today's definitions or rights.
 async fn uninstall() -> Result<()> {
-    pgherd_e2e::namespace::remove(NAMESPACE).await?;
-    pgherd_e2e::namespace::remove(stuck_archives::NAMESPACE).await?;
+    for namespace in NAMESPACES {
+        pgherd_e2e::namespace::remove(namespace).await?;
+    }
     let all = run("kubectl", &["get", "crd", "-o", "jsonpath={.items[*].metadata.name}"], None).await?;
     let ours: Vec<&str> = all.split_whitespace().filter(|name| name.ends_with(".pgherd.dev")).collect();
     for kind in &ours {
@@ -58,7 +67,7 @@ async fn uninstall() -> Result<()> {
 
 async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     println!("the earlier operator makes a cluster and a backup");
-    for namespace in [NAMESPACE, stuck_archives::NAMESPACE] {
+    for namespace in NAMESPACES {
         Rules::Off.enforce(namespace).await?;
     }
     cluster::install_operator_of(Some(earlier)).await?;
@@ -73,29 +82,37 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     let backup_id = take_backup(&cluster, "earlier").await?;
     wait_archived(&cluster).await?;
 
-    let check_after = async |what: &str| -> Result<()> {
-        let gap_ms = writer.wait_progress(10).await?.longest_gap_ms;
-        let found = writer.verify().await?;
-        println!("{what}: {} rows acknowledged, {} lost, longest gap {gap_ms} ms", found.acknowledged, found.lost);
-        claim(found.lost + found.phantom + found.failed_present == 0, || format!("after the {what}: {found:?}"))?;
-        writer.reset_gap().await
-    };
+    let (pooled, following) = tokio::try_join!(Pooled::prepare(client), Following::prepare(client))?;
+
+    let check_after = async |what: &str| check_rows(&writer, what).await;
     writer.reset_gap().await?;
     for (step, version) in [("upgrade", None), ("rollback", Some(earlier)), ("second-upgrade", None)] {
+        let former_poolers = pooled.list_pods().await?;
         replace_operator(&cluster, version, step).await?;
         check_after(&format!("{step} of the operator")).await?;
         fail_over(&cluster).await?;
         check_after("failover among the other version's agents").await?;
         restart(&cluster).await?;
         check_after("restart of all instances").await?;
+        tokio::try_join!(pooled.check(&former_poolers), following.check())?;
         if step == "upgrade" {
             tokio::try_join!(stuck_archives::check(&forked), stuck_archives::check(&expired))?;
         }
     }
     writer.stop().await?;
+    following.finish().await?;
     restore(&cluster, &backup_id).await?;
     store::forget(&format!("{}/", stuck_archives::NAMESPACE)).await?;
     store::forget(&format!("{NAMESPACE}/")).await
+}
+
+/// The writer still gets its rows acknowledged, and none is lost.
+async fn check_rows(writer: &WriterPod, what: &str) -> Result<()> {
+    let gap_ms = writer.wait_progress(10).await?.longest_gap_ms;
+    let found = writer.verify().await?;
+    println!("{what}: {} rows acknowledged, {} lost, longest gap {gap_ms} ms", found.acknowledged, found.lost);
+    claim(found.lost + found.phantom + found.failed_present == 0, || format!("after the {what}: {found:?}"))?;
+    writer.reset_gap().await
 }
 
 /// No instance restarts for it, and a backup can be made of the other version's agents.
@@ -130,7 +147,7 @@ async fn restart(cluster: &Cluster) -> Result<()> {
     })
     .await?;
     cluster.wait_condition("InstancesCurrent", "True").await?;
-    cluster.wait_ready(3).await.map(drop)
+    cluster.wait_ready(cluster.object().await?.spec.instances).await.map(drop)
 }
 
 /// The earlier version's backup, with the WAL that both versions archived, gives every row.
