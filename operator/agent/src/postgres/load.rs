@@ -56,10 +56,10 @@ const WAITS: &str = "SELECT pid, coalesce(extract(epoch FROM clock_timestamp() -
 /// `prepared` belongs to this session. Without `may_ask_locks`, the sample tells of lock queues only that there are none.
 pub(super) async fn observe_load(
     session: &Session,
-    prepared: &OnceCell<Vec<Statement>>,
+    prepared: &OnceCell<Statement>,
     may_ask_locks: bool,
 ) -> Result<LoadSample, SqlError> {
-    let rows = session.query_all(&[&ACTIVE], prepared).await?.pop().unwrap_or_default();
+    let rows = session.query_prepared(&ACTIVE, prepared).await?;
     let (backups, active): (Vec<_>, Vec<_>) =
         rows.iter().map(read_backend).partition(|backend| backend.process.as_deref() == Some("walsender"));
     let queues = match (rows.iter().any(|row| row.get("may_wait_long")), may_ask_locks) {

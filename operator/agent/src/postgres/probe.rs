@@ -135,7 +135,7 @@ const STANDBYS: &str = "SELECT application_name, state, flush_lsn::text, replay_
 /// What one session keeps from one sample to the next.
 #[derive(Default)]
 pub(super) struct Sampler {
-    prepared: OnceCell<Vec<Statement>>,
+    prepared: OnceCell<Statement>,
     settings: watch::Sender<Option<Settings>>,
 }
 
@@ -212,8 +212,8 @@ impl Sampler {
                 None => Settings::observe(session).await,
             }
         };
-        let (answers, mut settings) = tokio::try_join!(session.query_all(&[SAMPLE], &self.prepared), first)?;
-        let row = answers.into_iter().flatten().next().ok_or(SqlError::Timeout)?;
+        let (rows, mut settings) = tokio::try_join!(session.query_prepared(SAMPLE, &self.prepared), first)?;
+        let row = rows.into_iter().next().ok_or(SqlError::Timeout)?;
         if row.get::<_, &str>("conf_loaded_at") != settings.loaded_at {
             settings = Settings::observe(session).await?;
         }

@@ -49,7 +49,7 @@ pub(super) struct OwnSession {
     pub(super) session: Session,
     pub(super) sampler: Sampler,
     /// The query of the load, once it is prepared.
-    pub(super) load: OnceCell<Vec<Statement>>,
+    pub(super) load: OnceCell<Statement>,
     pub(super) generation: u64,
     pub(super) layout: Layout,
     pub(super) commit_wait: Arc<CommitWait>,

@@ -3,7 +3,6 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use futures::future::try_join_all;
 use pgherd_backup::replication::settings::observe_superuser;
 use pgherd_core::postgres::session_settings::{HIDDEN, render_statements};
 use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
@@ -207,20 +206,12 @@ impl Session {
         answer.map_err(|source| SqlError::Statement { statement: beginning(statement), source })
     }
 
-    /// Runs queries in their order, and waits for the server only once: on a busy machine each wait is long. `prepared` belongs to this
-    /// session and these queries.
-    pub async fn query_all(
-        &self,
-        queries: &[&str],
-        prepared: &OnceCell<Vec<Statement>>,
-    ) -> Result<Vec<Vec<Row>>, SqlError> {
-        let ask = async {
-            let prepare = || try_join_all(queries.iter().map(|query| self.client.prepare(query)));
-            try_join_all(prepared.get_or_try_init(prepare).await?.iter().map(|query| self.client.query(query, &[])))
-                .await
-        };
+    /// Runs a frequent query, which the server then plans only once. `prepared` belongs to this session and this query.
+    pub async fn query_prepared(&self, query: &str, prepared: &OnceCell<Statement>) -> Result<Vec<Row>, SqlError> {
+        let ask =
+            async { self.client.query(prepared.get_or_try_init(|| self.client.prepare(query)).await?, &[]).await };
         let answer = timeout(self.time_limit, ask).await.map_err(|_| SqlError::Timeout)?;
-        answer.map_err(|source| SqlError::Statement { statement: beginning(&queries.join("; ")), source })
+        answer.map_err(|source| SqlError::Statement { statement: beginning(query), source })
     }
 
     /// Runs statements without values or results.
