@@ -147,7 +147,5 @@ fn is_calm(agent: &Agent) -> bool {
 }
 
 fn show(agent: &Agent, warming: Option<Warming>) {
-    if agent.board.status().health.warming != warming {
-        agent.board.update(|status| status.health.warming = warming);
-    }
+    agent.board.update(|status| status.health.warming = warming);
 }
