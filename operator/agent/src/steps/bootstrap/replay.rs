@@ -139,6 +139,7 @@ impl Replay<'_> {
     /// Returns the first sample after the promotion.
     async fn await_end(&self) -> Result<Sample, StepError> {
         let (agent, postgres) = (self.agent, &self.agent.server.postgres);
+        let mut has_warned = false;
         loop {
             if let ProcessState::Died(status) = postgres.state().await {
                 postgres.acknowledge_death().await;
@@ -151,9 +152,11 @@ impl Replay<'_> {
                 Err(error) => refuse_refusal(agent, &error).await?,
             }
             // How much WAL the replay may keep depends on the free room.
-            if let Err(error) = postgres.configure(&self.role).await {
-                tracing::warn!(error = describe_chain(&error), "failed to fit the replay's settings to the volume");
+            let fitted = postgres.configure(&self.role).await;
+            if let (Err(error), false) = (&fitted, has_warned) {
+                tracing::warn!(error = describe_chain(error), "failed to fit the replay's settings to the volume");
             }
+            has_warned = fitted.is_err();
             let progress = self.wal.and_then(PlannedWal::observe_progress);
             agent.board.update(|status| status.progress = progress);
             sleep(Duration::from_millis(300)).await;
