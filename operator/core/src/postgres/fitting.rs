@@ -44,8 +44,7 @@ pub fn fit_defaults(
     let by_volume =
         size.volume.into_iter().flat_map(|bytes| fit_volume(bytes / MIB, segment_bytes.unwrap_or(USUAL_SEGMENT) / MIB));
     let is_set = |name: &str| parameters.keys().any(|given| given.eq_ignore_ascii_case(name));
-    // One of them goes with the other.
-    let sets_wal = WAL_SIZES.into_iter().any(is_set);
+    let sets_wal = sets_wal_size(parameters);
     by_memory
         .chain(by_volume)
         .filter(|(name, _)| !(is_set(name) || sets_wal && WAL_SIZES.contains(name)))
@@ -75,16 +74,20 @@ pub fn fit_replay(
     parameters: &BTreeMap<String, String>,
 ) -> Vec<(String, String)> {
     let Some(volume) = size.volume.map(|claimed| claimed.min(room.size)) else { return Vec::new() };
-    let is_set = parameters.keys().any(|given| WAL_SIZES.iter().any(|name| given.eq_ignore_ascii_case(name)));
     let is_ample = room.free >= (volume / REPLAY_FREE_PART).max(size.memory.unwrap_or_default());
     let most = volume / REPLAY_WAL_PART;
-    if is_set || !is_ample || most < LEAST_SEGMENTS * segment_bytes.unwrap_or(USUAL_SEGMENT) {
+    if sets_wal_size(parameters) || !is_ample || most < LEAST_SEGMENTS * segment_bytes.unwrap_or(USUAL_SEGMENT) {
         return Vec::new();
     }
     // Recycled segments would keep their room after the restore.
     let settings =
         [(WAL_SIZES[0], format!("{}MB", (most / MIB).min(i32::MAX as u64))), ("wal_recycle", "off".to_owned())];
     settings.map(|(name, value)| (name.to_owned(), value)).into()
+}
+
+/// The two sizes depend on each other, so pgherd sets neither if the user sets one.
+fn sets_wal_size(parameters: &BTreeMap<String, String>) -> bool {
+    parameters.keys().any(|given| WAL_SIZES.iter().any(|name| given.eq_ignore_ascii_case(name)))
 }
 
 fn count_connections(parameters: &BTreeMap<String, String>) -> u64 {
