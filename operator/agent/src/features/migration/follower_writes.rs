@@ -3,6 +3,8 @@
 //! Each table of that server gets an ordinary trigger. Such a trigger does not fire for replicated rows, and its note is rolled back with
 //! the write. The triggers are dropped before the server takes the writes, so they never slow an application down.
 
+use std::time::Duration;
+
 use tokio_postgres::error::SqlState;
 
 use super::{
@@ -31,7 +33,9 @@ const IS_OWN: &str = "tgfoid = to_regproc('pgherd_migration.note_write')";
 /// One transaction changes this many tables, because PostgreSQL's table of locks is small.
 const BATCH: usize = 100;
 /// A superuser's transaction may hold a table.
-const LOCK_TIMEOUT: &str = "SET LOCAL lock_timeout = '1s';";
+const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
+/// Replication holds its locks for a moment only.
+const SHORT_LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Only the server that follows, or that has followed last, is watched.
 pub(super) async fn is_watched(session: &Session) -> Result<bool, SqlError> {
@@ -55,8 +59,7 @@ pub(super) async fn watch(session: &Session) -> Result<Vec<String>, SqlError> {
     run_in_batches(session, &Vec::from_iter(free.iter().map(|row| row.get(0)))).await?;
     let mut locked = Vec::new();
     for row in busy {
-        // Replication holds its locks for a moment only.
-        match session.execute(&format!("SET LOCAL lock_timeout = '100ms'; {}", row.get::<_, &str>(0))).await {
+        match session.execute(&(render_lock_timeout(SHORT_LOCK_TIMEOUT) + row.get::<_, &str>(0))).await {
             Err(error) if error.answer().is_some() => locked.push(row.get(1)),
             done => done?,
         }
@@ -84,7 +87,7 @@ pub(super) async fn forget(session: &Session) -> Result<(), SqlError> {
 pub(super) fn explain_lock(error: SqlError) -> MigrationError {
     if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) {
         return MigrationError::Waits(
-            "a session holds a lock on a table of the server that follows: end its transaction".to_owned(),
+            "a session holds a lock on a table of the server that follows: end its transaction, or wait if it is a VACUUM".to_owned(),
         );
     }
     error.into()
@@ -92,9 +95,19 @@ pub(super) fn explain_lock(error: SqlError) -> MigrationError {
 
 async fn run_in_batches(session: &Session, statements: &[String]) -> Result<(), SqlError> {
     for batch in statements.chunks(BATCH) {
-        session.execute(&format!("{LOCK_TIMEOUT}{}", batch.concat())).await?;
+        session.execute(&(render_lock_timeout(LOCK_TIMEOUT) + &batch.concat())).await?;
     }
     Ok(())
+}
+
+/// Autovacuum can work on a large table for hours, and gives way only to a statement that has waited for `deadlock_timeout`. So that
+/// time is added to `wait`, within the session's time limit. Only a superuser may shorten it.
+fn render_lock_timeout(wait: Duration) -> String {
+    format!(
+        "SELECT set_config('deadlock_timeout', '10ms', true) WHERE current_setting('is_superuser')::bool; \
+         SELECT set_config('lock_timeout', (least(setting::int, 2000) + {})::text, true) FROM pg_settings WHERE name = 'deadlock_timeout';",
+        wait.as_millis()
+    )
 }
 
 /// A sentence on what was written there. `is_source` says which server the follower is.

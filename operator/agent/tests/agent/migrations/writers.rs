@@ -78,3 +78,24 @@ async fn the_way_back_and_an_old_address_that_leads_here_raise_no_alarm() {
     assert_eq!(own.insert().await, ("4".into(), "4".into()));
     own.instance.terminate().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_long_autovacuum_neither_delays_the_move_nor_leaves_a_table_unwatched() {
+    let eager = [("autovacuum_naptime", "1s")];
+    let (source, own) = tokio::join!(Server::start_with(&eager), Server::start_with(&eager));
+    let slow = "ALTER TABLE public.things SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1, fillfactor = 10)";
+    source.app.execute(&format!("{THINGS}; {slow}")).await.unwrap();
+    reach(&own, &source, MigrationGoal::Source, MigrationPhase::Following).await;
+    // Autovacuum needs several minutes for these 2,500 pages.
+    source.app.execute("INSERT INTO public.things (name) SELECT 'x' FROM generate_series(1, 50000)").await.unwrap();
+    let vacuums = "SELECT count(*)::text FROM pg_stat_activity WHERE query ~ '^autovacuum: .* public.things'";
+    for server in [&source, &own] {
+        wait_while("autovacuum has not begun", async || ask(&server.app, vacuums).await == "0").await;
+    }
+
+    reach(&own, &source, MigrationGoal::Here, MigrationPhase::Leading).await;
+    assert_eq!(source.try_as_client("DELETE FROM things WHERE id = 1"), "");
+    let writes = observe_writes(&own, &request(&own, &source, MigrationGoal::Here)).await.unwrap();
+    assert!(writes.contains("public.things in the database app"), "{writes}");
+    tokio::join!(source.instance.terminate(), own.instance.terminate());
+}
