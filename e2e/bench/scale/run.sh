@@ -5,6 +5,8 @@ set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../../cluster/lib.sh"
 . "$HERE/pki.sh"
 CONTROL_IP=10.63.0.1
+# The first address of the Services, for the API server's certificate.
+API_SERVICE=10.96.0.1
 NODES=()
 LOGS=$(realpath -m "$TARGET/bench/scale-logs")
 

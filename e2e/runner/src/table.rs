@@ -190,6 +190,7 @@ fn elsewhere() -> Vec<Part> {
         command("mac", &[Release], 10, "make mac-check"),
         // This is not in `lint`, because go vet first reads all of Kubernetes' client library.
         command("go-lint", &[Release], 6, "e2e/cluster/build.sh --lint"),
+        command("scale", &[Release], 1, "make scale-check").needs("test-packages"),
         command("health-checks", &[Release], 2, "make health-checks"),
         command("clients", &[Release], 12, "make e2e-clients").needs("test-cluster").on(Shared),
         command("debezium", &[Release], 10, "make e2e-debezium").needs("test-cluster").with(EMBEDDED).on(Shared),
