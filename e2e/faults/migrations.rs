@@ -7,6 +7,7 @@ use pgherd_e2e::{
     cluster::{Cluster, TIMEOUT},
     control_plane,
     kubectl::apply,
+    migration::Writes,
     nodes, operators,
     postgres::{major, psql, wait_copied_slots},
 };
@@ -39,15 +40,10 @@ async fn begin(scene: &Scene) -> Result<Cluster> {
     Ok(moved)
 }
 
-async fn ask(moved: &Cluster, writes: &str) -> Result<()> {
-    moved.patch(json!({"spec": {"migration": {"writes": writes}}})).await
-}
-
 /// The writes go to the other cluster and come back, which has everything then, and the move is given up.
 async fn finish(scene: &Scene, moved: &Cluster) -> Result<()> {
-    for (writes, phase) in [("Here", "Leading"), ("Source", "Following")] {
-        ask(moved, writes).await?;
-        moved.wait_migration(phase).await?;
+    for writes in [Writes::Here, Writes::Source] {
+        moved.move_writes(writes).await?;
         scene.writer.wait_progress(50).await?;
     }
     moved.patch(json!({"spec": {"migration": null}})).await?;
@@ -64,7 +60,7 @@ pub(crate) async fn alone(scene: &Scene) -> Result<()> {
 /// Both operators die every few seconds while the writes move.
 pub(crate) async fn operators_killed(scene: &Scene) -> Result<()> {
     let moved = begin(scene).await?;
-    ask(&moved, "Here").await?;
+    moved.request_writes(Writes::Here).await?;
     let kills = operators::kill_after_each(&[50, 700, 1_900, 300, 2_900]).await?;
     scene.note(format!("{kills} operators killed"));
     operators::wait_available().await?;
@@ -75,7 +71,7 @@ pub(crate) async fn operators_killed(scene: &Scene) -> Result<()> {
 /// The API server hangs as soon as the writes are to move.
 pub(crate) async fn api_stopped(scene: &Scene) -> Result<()> {
     let moved = begin(scene).await?;
-    ask(&moved, "Here").await?;
+    moved.request_writes(Writes::Here).await?;
     control_plane::stop_for(Duration::from_secs(20)).await?;
     moved.wait_migration("Leading").await?;
     finish(scene, &moved).await

@@ -187,23 +187,6 @@ impl Cluster {
         .await
     }
 
-    /// Waits until `status.migration` has a phase in which nothing is left to do, and returns why it was refused, if it was.
-    ///
-    /// # Errors
-    /// It was not so in time.
-    pub async fn wait_migration(&self, phase: &str) -> Result<String> {
-        until(&format!("the migration to be {phase}"), TIMEOUT, async || {
-            let migration = self.status().await?.migration.unwrap_or_default();
-            let is_there = migration.phase.as_str() == phase && (phase == "Refused" || migration.message.is_none());
-            Ok(if is_there {
-                Polled::Done(migration.message.unwrap_or_default())
-            } else {
-                Polled::NotYet(format!("{migration:?}"))
-            })
-        })
-        .await
-    }
-
     /// Waits until no instance runs, as was asked for.
     ///
     /// # Errors

@@ -7,6 +7,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
+    migration::Writes,
     namespace::with_namespace,
     plain_server,
     postgres::psql,
@@ -55,8 +56,7 @@ async fn migrate(cluster: &Cluster, secret: &str) -> Result<()> {
     let (name, from) = (&cluster.name, json!({"connectionSecretRef": {"name": secret}}));
     let migration = json!({"from": from, "databases": [name], "wayBack": {"host": format!("{name}-rw")}});
     cluster.patch(json!({"spec": {"migration": migration}})).await?;
-    let following = "--for=jsonpath={.status.migration.phase}=Following";
-    kubectl(NAMESPACE, &["wait", following, &format!("pgc/{name}"), "--timeout=30m"]).await.map(drop)
+    cluster.wait_large_copy().await
 }
 
 async fn run_in(pod: &str, script: &str) -> Result<String> {
@@ -87,12 +87,10 @@ async fn measure_pause(client: &kube::Client, secret: &str) -> Result<f64> {
     for _ in 0..MOVES {
         psql(NAMESPACE, "plain", &name, "TRUNCATE ledger").await?;
         wait_rows("plain").await?;
-        cluster.patch(json!({"spec": {"migration": {"writes": "Here"}}})).await?;
-        cluster.wait_migration("Leading").await?;
+        cluster.move_writes(Writes::Here).await?;
         wait_rows(&pod).await?;
         pauses.push(psql(NAMESPACE, &pod, &name, LONGEST_GAP).await?.parse()?);
-        cluster.patch(json!({"spec": {"migration": {"writes": "Source"}}})).await?;
-        cluster.wait_migration("Following").await?;
+        cluster.move_writes(Writes::Source).await?;
     }
     run_in("plain", &format!("touch /tmp/{name}.end")).await?;
     cluster.patch(json!({"spec": {"migration": null}})).await?;

@@ -3,14 +3,9 @@
 use std::time::Instant;
 
 use pgherd_e2e::{
-    Result,
-    cluster::Cluster,
-    kubectl::{apply, kubectl},
-    namespace::with_namespace,
-    postgres::psql,
+    Result, cluster::Cluster, kubectl::apply, migration::Writes, namespace::with_namespace, postgres::psql,
     writer::WriterPod,
 };
-use serde_json::json;
 
 use crate::{LOAD, upgrade::FILL};
 
@@ -19,8 +14,6 @@ const NAMESPACE: &str = "bench-migration";
 const GOAL_MS: u64 = 1_000;
 /// There and back, so many times each.
 const ROUNDS: usize = 5;
-/// The first copy can take longer than the usual waits allow.
-const COPY_TIMEOUT: &str = "--timeout=30m";
 
 fn manifest(name: &str, version: u32, more: &str) -> String {
     format!(
@@ -43,15 +36,13 @@ async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     let writer = WriterPod::start_with(client, NAMESPACE, "old", "none", LOAD).await?;
     apply(NAMESPACE, &manifest("new", 17, "  migration: {from: {clusterRef: {name: old}}}\n")).await?;
     let (new, begun) = (Cluster::new(client, NAMESPACE, "new"), Instant::now());
-    let following = "--for=jsonpath={.status.migration.phase}=Following";
-    kubectl(NAMESPACE, &["wait", following, "pgc/new", COPY_TIMEOUT]).await?;
+    new.wait_large_copy().await?;
     new.wait_migration("Following").await?;
     println!("{NAME}: all was copied after {} s", begun.elapsed().as_secs());
     let mut gaps = Vec::new();
-    for (writes, phase) in [("Here", "Leading"), ("Source", "Following")].repeat(ROUNDS) {
+    for writes in [Writes::Here, Writes::Source].repeat(ROUNDS) {
         writer.reset_gap().await?;
-        new.patch(json!({"spec": {"migration": {"writes": writes}}})).await?;
-        new.wait_migration(phase).await?;
+        new.move_writes(writes).await?;
         gaps.push(writer.wait_progress(100).await?.longest_gap_ms);
     }
     writer.set_paused(true).await?;

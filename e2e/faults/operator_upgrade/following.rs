@@ -1,17 +1,11 @@
 //! A migration that the earlier operator has begun keeps following, and can move the writes with each mix of the two versions.
 
 use kube::Client;
-use pgherd_e2e::{
-    Result,
-    cluster::Cluster,
-    kubectl::apply,
-    postgres::{major, psql},
-    writer::WriterPod,
-};
+use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, migration::Writes, postgres::major, writer::WriterPod};
 use serde_json::json;
 
 use super::{check_rows, restart};
-use crate::{object_store::single, scene::claim};
+use crate::object_store::single;
 
 pub(super) const NAMESPACE: &str = "upgrade-following";
 const LOGICAL: &str = "  postgresql: {parameters: {wal_level: logical}}\n";
@@ -45,30 +39,24 @@ impl Following {
 
     /// The new cluster takes the writes for good, and nothing of the migration stays behind.
     pub(super) async fn finish(&self) -> Result<()> {
-        self.move_writes("Here", "Leading", "last move").await?;
+        self.move_writes(Writes::Here, "last move").await?;
         self.new.patch(json!({"spec": {"migration": null}})).await?;
         self.new.wait_migration("Completed").await?;
         check_rows(&self.writer, "end of the migration").await?;
-        let left = "SELECT (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical') \
-                    + (SELECT count(*) FROM pg_subscription) + (SELECT count(*) FROM pg_publication)";
-        for cluster in [&self.old, &self.new] {
-            let left = psql(NAMESPACE, &cluster.primary().await?, "app", left).await?;
-            claim(left == "0", || format!("{} still has {left} slots, subscriptions and publications", cluster.name))?;
-        }
-        Ok(())
+        self.old.check_no_migration_leftovers().await?;
+        self.new.check_no_migration_leftovers().await
     }
 
     async fn move_there_and_back(&self, how: &str) -> Result<()> {
         self.new.wait_migration("Following").await?;
-        self.move_writes("Here", "Leading", &format!("move {how}")).await?;
-        self.move_writes("Source", "Following", &format!("move back {how}")).await
+        self.move_writes(Writes::Here, &format!("move {how}")).await?;
+        self.move_writes(Writes::Source, &format!("move back {how}")).await
     }
 
     /// The writer's Service leads to the side that takes the writes, so its rows are looked up there.
-    async fn move_writes(&self, writes: &str, phase: &str, what: &str) -> Result<()> {
+    async fn move_writes(&self, writes: Writes, what: &str) -> Result<()> {
         self.writer.reset_gap().await?;
-        self.new.patch(json!({"spec": {"migration": {"writes": writes}}})).await?;
-        self.new.wait_migration(phase).await?;
+        self.new.move_writes(writes).await?;
         check_rows(&self.writer, what).await
     }
 }

@@ -6,6 +6,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
+    migration::Writes,
     plain_server,
     postgres::psql,
     wait::{Polled, until},
@@ -50,12 +51,9 @@ async fn databases_move_to_another_version_and_back_while_clients_write() -> Res
         psql(namespace, &new.primary().await?, "app", "INSERT INTO log VALUES ('only here')").await?;
         plugin.expect("compare new", 3, "These tables differ: public.log in app.").await?;
 
-        for (writes, phase, leader, rows) in
-            [("Here", "Leading", &new, 5001), ("Source", "Following", &old, 5002), ("Here", "Leading", &new, 5003)]
-        {
+        for (writes, leader, rows) in [(Writes::Here, &new, 5001), (Writes::Source, &old, 5002), (Writes::Here, &new, 5003)] {
             writer.reset_gap().await?;
-            new.patch(json!({"spec": {"migration": {"writes": writes}}})).await?;
-            new.wait_migration(phase).await?;
+            new.move_writes(writes).await?;
             let ledger = writer.wait_progress(100).await?;
             println!("writes go to {}: the longest gap was {} ms", leader.name, ledger.longest_gap_ms);
             claim(u128::from(ledger.longest_gap_ms) < LONGEST_GAP.as_millis(), || "clients waited for too long".into())?;
@@ -70,10 +68,8 @@ async fn databases_move_to_another_version_and_back_while_clients_write() -> Res
         new.patch(json!({"spec": {"migration": null}})).await?;
         new.wait_migration("Completed").await?;
         writer.wait_progress(100).await?;
-        let left = "SELECT (SELECT count(*) FROM pg_replication_slots WHERE slot_type = 'logical') + (SELECT count(*) FROM pg_subscription)";
         for cluster in [&old, &new] {
-            let left = psql(namespace, &cluster.primary().await?, "app", left).await?;
-            claim(left == "0", || format!("{left} slots and subscriptions are left on {}", cluster.name))?;
+            cluster.check_no_migration_leftovers().await?;
             wait_logins(namespace, cluster, "0").await?;
         }
         psql(namespace, &new.primary().await?, "app", "ALTER TABLE things ADD COLUMN price int").await?;
@@ -121,13 +117,10 @@ async fn databases_come_from_a_server_that_is_no_cluster_and_go_back() -> Result
         let new = Cluster::new(client, namespace, "new");
         new.wait_migration("Following").await?;
         let insert = "INSERT INTO things (name) VALUES ('one more') RETURNING (SELECT count(*) + 1 FROM things)";
-        for (pod, count, writes, phase) in
-            [("plain", "1001", "Here", "Leading"), ("new-0", "1002", "Source", "Following"), ("plain", "1003", "Here", "Leading")]
-        {
+        for (pod, count, writes) in [("plain", "1001", Writes::Here), ("new-0", "1002", Writes::Source), ("plain", "1003", Writes::Here)] {
             let said = ask(pod, "shop", insert).await?;
             claim(said.lines().next() == Some(count), || format!("{pod} has {said} rows, not {count}"))?;
-            new.patch(json!({"spec": {"migration": {"writes": writes}}})).await?;
-            new.wait_migration(phase).await?;
+            new.move_writes(writes).await?;
         }
         ask("plain", "shop", "DELETE FROM things WHERE id = 1").await?;
         wait_word(&new, "FormerServerWrites", true).await?;
@@ -175,7 +168,7 @@ async fn a_database_comes_from_a_server_without_a_superuser() -> Result<()> {
         let plugin = Plugin::with_role(namespace, "edit").await?;
         plugin.expect("compare new --strict", 0, "The schemas and grants are equal.").await?;
 
-        new.patch(json!({"spec": {"migration": {"writes": "Here"}}})).await?;
+        new.request_writes(Writes::Here).await?;
         wait_word(&new, "MigrationFailing", true).await?;
         kubectl(namespace, &["create", "secret", "generic", "web", "--from-literal=password=web-secret"]).await?;
         new.patch(json!({"spec": {"roles": [{"name": "web", "passwordSecretRef": {"name": "web"}}]}})).await?;
