@@ -83,3 +83,19 @@ pub enum UpstreamError {
         what: &'static str,
     },
 }
+
+impl UpstreamError {
+    /// The answer did not arrive, because the instance was slow or the connection ended. It may arrive the next time.
+    #[must_use]
+    pub fn is_interruption(&self) -> bool {
+        match self {
+            // A server that stops ends its sessions with a FATAL error.
+            Self::Ask { source: ReplicationError::Server(error), .. } => error.severity != "ERROR",
+            Self::Ask { source, .. } => matches!(
+                source,
+                ReplicationError::Timeout { .. } | ReplicationError::Io(_) | ReplicationError::UnexpectedEnd(_)
+            ),
+            Self::Answer { .. } => false,
+        }
+    }
+}

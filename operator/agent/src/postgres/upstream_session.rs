@@ -23,6 +23,9 @@ use crate::base::clock::poll_pause;
 /// An instance that is being promoted is asked at least this often.
 const PROMOTION_POLL: Duration = Duration::from_millis(25);
 
+/// No failover waits for a file, and after a timeout the whole file is read again.
+const FILE_TIMEOUT: Duration = Duration::from_secs(10);
+
 const STATE: &str = "SELECT r.rec, current_setting('server_version_num'), \
     (SELECT system_identifier FROM pg_control_system()), \
     CASE WHEN r.rec THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END, \
@@ -66,12 +69,30 @@ impl TlsUpstream {
 
     /// The first column of the first row; None where that is NULL.
     async fn query_value(&self, sql: &str) -> Result<Option<String>, UpstreamError> {
-        Ok(self.query(sql).await?.into_iter().next().and_then(|row| row.into_iter().next().flatten()))
+        self.query(sql).await.map(first_value)
+    }
+
+    async fn read_within(
+        &self,
+        path: &str,
+        offset: u64,
+        length: u64,
+        timeout: Duration,
+    ) -> Result<Option<Vec<u8>>, UpstreamError> {
+        let sql = format!("SELECT pg_read_binary_file({}, {offset}, {length}, true)", quote_literal(path));
+        let rows = self.ask(async |client| client.sql(&sql, timeout).await).await?;
+        let Some(text) = first_value(rows) else { return Ok(None) };
+        let piece = text.strip_prefix("\\x").and_then(|digits| hex::decode(digits).ok());
+        piece.ok_or_else(|| self.unusable("piece of a file")).map(Some)
     }
 
     fn unusable(&self, what: &'static str) -> UpstreamError {
         UpstreamError::Answer { pod: self.pod.clone(), what }
     }
+}
+
+fn first_value(rows: Vec<Row>) -> Option<String> {
+    rows.into_iter().next()?.into_iter().next()?
 }
 
 #[async_trait]
@@ -110,15 +131,12 @@ impl UpstreamSession for TlsUpstream {
     }
 
     async fn read_wal(&self, segment: &str, offset: u64, length: u64) -> Result<Option<Vec<u8>>, UpstreamError> {
-        let bytes = self.read_file(&format!("pg_wal/{segment}"), offset, length).await?;
+        let bytes = self.read_within(&format!("pg_wal/{segment}"), offset, length, TIMEOUT).await?;
         Ok(bytes.filter(|bytes| bytes.len() as u64 == length))
     }
 
     async fn read_file(&self, path: &str, offset: u64, length: u64) -> Result<Option<Vec<u8>>, UpstreamError> {
-        let sql = format!("SELECT pg_read_binary_file({}, {offset}, {length}, true)", quote_literal(path));
-        let Some(text) = self.query_value(&sql).await? else { return Ok(None) };
-        let piece = text.strip_prefix("\\x").and_then(|digits| hex::decode(digits).ok());
-        piece.ok_or_else(|| self.unusable("piece of a file")).map(Some)
+        self.read_within(path, offset, length, FILE_TIMEOUT).await
     }
 
     /// Asks for a checkpoint, and waits a moment for it; the session may be of no more use then. Only a help for pg_rewind: a refusal is

@@ -1,6 +1,6 @@
 //! A replica's data is of before an upgrade: it keeps its tables, and gets all else from the upgraded primary.
 
-use std::{fs, io::Write, path::Path};
+use std::{fmt::Display, fs, io::Write, path::Path};
 
 use pgherd_core::{
     agent_api::{DataSource, Phase, SourceReport},
@@ -13,7 +13,7 @@ use crate::{
         file_work::{self, remove_stale},
     },
     features::upgrade::replica_files::{ARCHIVE, assemble},
-    postgres::interface::UpstreamSession,
+    postgres::{interface::UpstreamSession, upstream::UpstreamError},
     state::{agent::Agent, error::StepError},
     volume::{
         folders::Kind,
@@ -24,6 +24,27 @@ use crate::{
 
 /// Read at a time: it comes in hexadecimal digits, and no message may be longer than a mebibyte.
 const PIECE: u64 = 256 << 10;
+
+/// Why the upgraded data directory was not made.
+#[derive(Debug)]
+enum Setback {
+    /// This says nothing about the replica's data, so the replica keeps it and asks again.
+    Interrupted(UpstreamError),
+    /// The replica needs a whole copy.
+    Unfit(String),
+}
+
+impl Setback {
+    fn unfit(why: impl Display) -> Self {
+        Self::Unfit(why.to_string())
+    }
+}
+
+impl From<UpstreamError> for Setback {
+    fn from(error: UpstreamError) -> Self {
+        if error.is_interruption() { Self::Interrupted(error) } else { Self::Unfit(describe_chain(&error)) }
+    }
+}
 
 /// Puts the upgraded data directory into the place of the former one, or says why that can't be. WAL is kept for this replica from `slot_lsn` on.
 pub(super) async fn relink(
@@ -41,7 +62,8 @@ pub(super) async fn relink(
         Ok((begin, _)) => {
             return Ok(Err(format!("it needs WAL from {begin} on, and the primary has none before {slot_lsn}")));
         }
-        Err(why) => return Ok(Err(why)),
+        Err(Setback::Unfit(why)) => return Ok(Err(why)),
+        Err(Setback::Interrupted(error)) => return Err(error.into()),
     };
     move_next_version_in(layout)?;
     Ok(Ok(SourceReport {
@@ -52,26 +74,78 @@ pub(super) async fn relink(
     }))
 }
 
-async fn make(session: &dyn UpstreamSession, archive: &Path, former: &Path, next: &Path) -> Result<(Lsn, u64), String> {
-    let bytes = fetch(session, archive).await?;
+async fn make(
+    session: &dyn UpstreamSession,
+    archive: &Path,
+    former: &Path,
+    next: &Path,
+) -> Result<(Lsn, u64), Setback> {
+    let bytes = fetch(|offset| session.read_file(ARCHIVE, offset, PIECE), archive).await?;
     let (archive, former, next) = (archive.to_owned(), former.to_owned(), next.to_owned());
     let made = file_work::run(move || {
         remove(&next, Proof::Unused).map_err(|error| describe_chain(&error))?;
         assemble(&archive, &former, &next).map_err(|error| error.to_string())
     });
-    made.await.map_err(|error| error.to_string())?.map(|begin| (begin, bytes))
+    Ok((made.await.map_err(Setback::unfit)?.map_err(Setback::Unfit)?, bytes))
 }
 
-async fn fetch(session: &dyn UpstreamSession, archive: &Path) -> Result<u64, String> {
-    let mut file = fs::File::create(archive).map_err(|error| error.to_string())?;
+async fn fetch<Piece>(read_from: impl Fn(u64) -> Piece, archive: &Path) -> Result<u64, Setback>
+where
+    Piece: Future<Output = Result<Option<Vec<u8>>, UpstreamError>>,
+{
+    let mut file = fs::File::create(archive).map_err(Setback::unfit)?;
     let mut offset = 0;
     loop {
-        let piece = session.read_file(ARCHIVE, offset, PIECE).await.map_err(|error| describe_chain(&error))?;
-        let piece = piece.ok_or("the primary keeps nothing for it")?;
-        file.write_all(&piece).map_err(|error| error.to_string())?;
+        let piece = read_from(offset).await?.ok_or_else(|| Setback::unfit("the primary keeps nothing for it"))?;
+        file.write_all(&piece).map_err(Setback::unfit)?;
         offset += piece.len() as u64;
         if (piece.len() as u64) < PIECE {
             return Ok(offset);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{future::ready, io, time::Duration};
+
+    use pgherd_backup::replication::{ReplicationError, ServerError};
+
+    use super::*;
+
+    fn server_error(severity: &str, code: &str) -> ReplicationError {
+        let (severity, code, message) = (severity.to_owned(), code.to_owned(), String::new());
+        ServerError { severity, code, message, detail: None, hint: None, routine: None }.into()
+    }
+
+    /// The primary sends the first piece, and fails at the second one.
+    async fn fetch_until(failure: fn() -> ReplicationError) -> Setback {
+        let read_from = |offset| {
+            ready(match offset {
+                0 => Ok(Some(vec![0; usize::try_from(PIECE).unwrap()])),
+                _ => Err(UpstreamError::Ask { pod: "c-0".to_owned(), source: failure() }),
+            })
+        };
+        fetch(read_from, &tempfile::tempdir().unwrap().path().join(ARCHIVE)).await.unwrap_err()
+    }
+
+    #[tokio::test]
+    async fn a_replica_keeps_its_data_if_the_primary_is_slow_or_stops() {
+        for failure in [
+            || ReplicationError::Timeout { what: "answer", after: Duration::from_secs(10) },
+            || io::Error::from(io::ErrorKind::ConnectionReset).into(),
+            || ReplicationError::UnexpectedEnd("a query"),
+            || server_error("FATAL", "57P01"),
+        ] {
+            let setback = fetch_until(failure).await;
+            assert!(matches!(setback, Setback::Interrupted(_)), "{setback:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_replica_is_copied_if_the_primary_refuses_the_file_or_lacks_it() {
+        let refused = fetch_until(|| server_error("ERROR", "42501")).await;
+        let missing = fetch(|_| ready(Ok(None)), &tempfile::tempdir().unwrap().path().join(ARCHIVE)).await.unwrap_err();
+        assert!(matches!((&refused, &missing), (Setback::Unfit(_), Setback::Unfit(_))), "{refused:?}, {missing:?}");
     }
 }
