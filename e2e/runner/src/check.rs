@@ -91,14 +91,16 @@ impl Check {
         loop {
             // A developer may edit the sources during a check. A result counts for the sources from before its build.
             let sources = Sources::observe(&self.steps.root)?;
-            let Some(Batch { part, units }) = self.decide(listed, &sources)? else { return Ok(()) };
-            let first_choice = Listed { part, units };
+            let Some(Batch { part, .. }) = self.decide(listed, &sources)? else { return Ok(()) };
+            // A unit's estimate is its share of the part's cost, so the second decision needs all units of the part.
+            let units = listed.iter().filter(|it| it.part.name == part.name).flat_map(|it| it.units.clone()).collect();
+            let chosen = Listed { part, units };
             println!("\nPreparing the part {}. Its log is {}.", part.name, self.steps.name_file(part, "log").display());
             let mut is_cluster_sound = self.prepare(part)?;
             if !is_cluster_sound {
-                self.tried.extend(listed.iter().filter(|it| it.part.name == part.name).flat_map(|it| it.units.clone()));
+                self.tried.extend(chosen.units);
             // The needs have taken some of the time.
-            } else if let Some(batch) = self.decide(slice::from_ref(&first_choice), &sources)? {
+            } else if let Some(batch) = self.decide(slice::from_ref(&chosen), &sources)? {
                 is_cluster_sound = self.run_batch(&batch, sources.of(part))?;
             }
             if part.cluster == Cluster::Own || (part.cluster == Cluster::Shared && !is_cluster_sound) {

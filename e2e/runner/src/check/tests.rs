@@ -126,6 +126,14 @@ fn a_failure_fails_the_check_and_a_later_pass_is_shown_as_flaky() {
 }
 
 #[test]
+fn a_failed_unit_runs_again_in_less_time_than_its_whole_part_needs() {
+    let (checkout, parts) = (Checkout::new(), letters().map(|part| Part { cost: minutes(30), ..part }));
+    checkout.write("state/b", "fail");
+    checkout.check(&parts);
+    assert_eq!(checkout.check_within(&parts, minutes(20)).1, "b");
+}
+
+#[test]
 fn an_interrupted_check_resumes_with_the_unit_that_was_running() {
     let (checkout, parts) = (Checkout::new(), letters().map(|part| part.on(Cluster::Shared)));
     checkout.write("state/b", "hang");
