@@ -23,7 +23,7 @@ use crate::base::clock::poll_pause;
 /// An instance that is being promoted is asked at least this often.
 const PROMOTION_POLL: Duration = Duration::from_millis(25);
 
-/// No failover waits for a file, and after a timeout the whole file is read again.
+/// The timeout for one piece of a file. It is long, because a timeout makes the replica read the whole file again.
 const FILE_TIMEOUT: Duration = Duration::from_secs(10);
 
 const STATE: &str = "SELECT r.rec, current_setting('server_version_num'), \

@@ -28,7 +28,7 @@ const PIECE: u64 = 256 << 10;
 /// Why the upgraded data directory was not made.
 #[derive(Debug)]
 enum Setback {
-    /// This says nothing about the replica's data, so the replica keeps it and asks again.
+    /// The primary's answer did not arrive. That says nothing about the replica's data, so the replica keeps its data and asks again.
     Interrupted(UpstreamError),
     /// The replica needs a whole copy.
     Unfit(String),
