@@ -7,7 +7,7 @@ use pgherd_e2e::{
     cluster::{Cluster, TIMEOUT},
     control_plane,
     kubectl::apply,
-    migration::Writes,
+    migration::WritesGo,
     nodes, operators,
     postgres::{major, psql, wait_copied_slots},
 };
@@ -42,7 +42,7 @@ async fn begin(scene: &Scene) -> Result<Cluster> {
 
 /// The writes go to the other cluster and come back, which has everything then, and the move is given up.
 async fn finish(scene: &Scene, moved: &Cluster) -> Result<()> {
-    for writes in [Writes::Here, Writes::Source] {
+    for writes in [WritesGo::Here, WritesGo::Source] {
         moved.move_writes(writes).await?;
         scene.writer.wait_progress(50).await?;
     }
@@ -60,7 +60,7 @@ pub(crate) async fn alone(scene: &Scene) -> Result<()> {
 /// Both operators die every few seconds while the writes move.
 pub(crate) async fn operators_killed(scene: &Scene) -> Result<()> {
     let moved = begin(scene).await?;
-    moved.request_writes(Writes::Here).await?;
+    moved.request_writes(WritesGo::Here).await?;
     let kills = operators::kill_after_each(&[50, 700, 1_900, 300, 2_900]).await?;
     scene.note(format!("{kills} operators killed"));
     operators::wait_available().await?;
@@ -71,7 +71,7 @@ pub(crate) async fn operators_killed(scene: &Scene) -> Result<()> {
 /// The API server hangs as soon as the writes are to move.
 pub(crate) async fn api_stopped(scene: &Scene) -> Result<()> {
     let moved = begin(scene).await?;
-    moved.request_writes(Writes::Here).await?;
+    moved.request_writes(WritesGo::Here).await?;
     control_plane::stop_for(Duration::from_secs(20)).await?;
     moved.wait_migration("Leading").await?;
     finish(scene, &moved).await

@@ -1,5 +1,6 @@
 //! The steps of a migration, as a user takes them on the cluster that has `spec.migration`.
 
+pub use pgherd_crds::v1alpha1::postgres_cluster::WritesGo;
 use serde_json::json;
 
 use crate::{
@@ -9,25 +10,6 @@ use crate::{
     postgres::psql,
     wait::{Polled, until},
 };
-
-/// The side of a migration that takes the writes.
-#[derive(Clone, Copy, Debug)]
-pub enum Writes {
-    /// The cluster that has `spec.migration`.
-    Here,
-    /// The server that its databases come from.
-    Source,
-}
-
-impl Writes {
-    /// The value of `spec.migration.writes`, and the phase that the migration reaches with it.
-    fn value_and_phase(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Here => ("Here", "Leading"),
-            Self::Source => ("Source", "Following"),
-        }
-    }
-}
 
 impl Cluster {
     /// Waits until `status.migration` has a phase in which nothing is left to do, and returns why it was refused, if it was.
@@ -60,17 +42,19 @@ impl Cluster {
     ///
     /// # Errors
     /// The API server refused the change.
-    pub async fn request_writes(&self, writes: Writes) -> Result<()> {
-        let (value, _) = writes.value_and_phase();
-        self.patch(json!({"spec": {"migration": {"writes": value}}})).await
+    pub async fn request_writes(&self, writes: WritesGo) -> Result<()> {
+        self.patch(json!({"spec": {"migration": {"writes": writes}}})).await
     }
 
     /// Moves the writes, and waits until the move is over.
     ///
     /// # Errors
     /// The writes did not move in time.
-    pub async fn move_writes(&self, writes: Writes) -> Result<()> {
-        let (_, phase) = writes.value_and_phase();
+    pub async fn move_writes(&self, writes: WritesGo) -> Result<()> {
+        let phase = match writes {
+            WritesGo::Here => "Leading",
+            WritesGo::Source => "Following",
+        };
         self.request_writes(writes).await?;
         self.wait_migration(phase).await.map(drop)
     }

@@ -7,7 +7,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
-    migration::Writes,
+    migration::WritesGo,
     namespace::with_namespace,
     plain_server,
     postgres::psql,
@@ -87,10 +87,10 @@ async fn measure_pause(client: &kube::Client, secret: &str) -> Result<f64> {
     for _ in 0..MOVES {
         psql(NAMESPACE, "plain", &name, "TRUNCATE ledger").await?;
         wait_rows("plain").await?;
-        cluster.move_writes(Writes::Here).await?;
+        cluster.move_writes(WritesGo::Here).await?;
         wait_rows(&pod).await?;
         pauses.push(psql(NAMESPACE, &pod, &name, LONGEST_GAP).await?.parse()?);
-        cluster.move_writes(Writes::Source).await?;
+        cluster.move_writes(WritesGo::Source).await?;
     }
     run_in("plain", &format!("touch /tmp/{name}.end")).await?;
     cluster.patch(json!({"spec": {"migration": null}})).await?;

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use pgherd_e2e::{
-    Result, cluster::Cluster, kubectl::apply, migration::Writes, namespace::with_namespace, postgres::psql,
+    Result, cluster::Cluster, kubectl::apply, migration::WritesGo, namespace::with_namespace, postgres::psql,
     writer::WriterPod,
 };
 
@@ -40,7 +40,7 @@ async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     new.wait_migration("Following").await?;
     println!("{NAME}: all was copied after {} s", begun.elapsed().as_secs());
     let mut gaps = Vec::new();
-    for writes in [Writes::Here, Writes::Source].repeat(ROUNDS) {
+    for writes in [WritesGo::Here, WritesGo::Source].repeat(ROUNDS) {
         writer.reset_gap().await?;
         new.move_writes(writes).await?;
         gaps.push(writer.wait_progress(100).await?.longest_gap_ms);

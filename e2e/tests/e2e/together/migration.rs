@@ -6,7 +6,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
-    migration::Writes,
+    migration::WritesGo,
     plain_server,
     postgres::psql,
     wait::{Polled, until},
@@ -51,7 +51,7 @@ async fn databases_move_to_another_version_and_back_while_clients_write() -> Res
         psql(namespace, &new.primary().await?, "app", "INSERT INTO log VALUES ('only here')").await?;
         plugin.expect("compare new", 3, "These tables differ: public.log in app.").await?;
 
-        for (writes, leader, rows) in [(Writes::Here, &new, 5001), (Writes::Source, &old, 5002), (Writes::Here, &new, 5003)] {
+        for (writes, leader, rows) in [(WritesGo::Here, &new, 5001), (WritesGo::Source, &old, 5002), (WritesGo::Here, &new, 5003)] {
             writer.reset_gap().await?;
             new.move_writes(writes).await?;
             let ledger = writer.wait_progress(100).await?;
@@ -117,7 +117,7 @@ async fn databases_come_from_a_server_that_is_no_cluster_and_go_back() -> Result
         let new = Cluster::new(client, namespace, "new");
         new.wait_migration("Following").await?;
         let insert = "INSERT INTO things (name) VALUES ('one more') RETURNING (SELECT count(*) + 1 FROM things)";
-        for (pod, count, writes) in [("plain", "1001", Writes::Here), ("new-0", "1002", Writes::Source), ("plain", "1003", Writes::Here)] {
+        for (pod, count, writes) in [("plain", "1001", WritesGo::Here), ("new-0", "1002", WritesGo::Source), ("plain", "1003", WritesGo::Here)] {
             let said = ask(pod, "shop", insert).await?;
             claim(said.lines().next() == Some(count), || format!("{pod} has {said} rows, not {count}"))?;
             new.move_writes(writes).await?;
@@ -168,7 +168,7 @@ async fn a_database_comes_from_a_server_without_a_superuser() -> Result<()> {
         let plugin = Plugin::with_role(namespace, "edit").await?;
         plugin.expect("compare new --strict", 0, "The schemas and grants are equal.").await?;
 
-        new.request_writes(Writes::Here).await?;
+        new.request_writes(WritesGo::Here).await?;
         wait_word(&new, "MigrationFailing", true).await?;
         kubectl(namespace, &["create", "secret", "generic", "web", "--from-literal=password=web-secret"]).await?;
         new.patch(json!({"spec": {"roles": [{"name": "web", "passwordSecretRef": {"name": "web"}}]}})).await?;

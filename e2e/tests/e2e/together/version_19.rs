@@ -1,6 +1,6 @@
 //! Both ways from PostgreSQL 18 to 19. `make e2e-versions` runs them, because they need the images of both.
 
-use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, migration::Writes, postgres::psql};
+use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, migration::WritesGo, postgres::psql};
 use serde_json::json;
 
 use super::upgrade::{check, wait_phase};
@@ -47,7 +47,7 @@ async fn the_databases_of_18_move_to_a_cluster_of_19() -> Result<()> {
         apply(namespace, &manifest("new", 19, 1, "  migration: {from: {clusterRef: {name: old}}}\n")).await?;
         let new = Cluster::new(client, namespace, "new");
         new.wait_migration("Following").await?;
-        new.move_writes(Writes::Here).await?;
+        new.move_writes(WritesGo::Here).await?;
         let id = psql(namespace, "new-0", "app", "INSERT INTO t (name) VALUES ('last') RETURNING id").await?;
         claim(id == "10001", || format!("the next number is {id}"))?;
         wait_answer(&Cluster::new(client, namespace, "old"), "SELECT count(*) FROM t", "10001").await?;
