@@ -89,8 +89,7 @@ impl UpstreamError {
     #[must_use]
     pub fn is_interruption(&self) -> bool {
         match self {
-            // A server that stops ends its sessions with a FATAL error.
-            Self::Ask { source: ReplicationError::Server(error), .. } => error.severity != "ERROR",
+            Self::Ask { source: ReplicationError::Server(error), .. } => error.ends_session(),
             Self::Ask { source, .. } => matches!(
                 source,
                 ReplicationError::Timeout { .. } | ReplicationError::Io(_) | ReplicationError::UnexpectedEnd(_)

@@ -201,7 +201,7 @@ fn explain_full(started: Result<Started, BackupError>) -> Result<String, BackupE
         Err(
             BackupError::Replication(ReplicationError::Server(error))
             | BackupError::BaseBackup(BaseBackupError::Replication(ReplicationError::Server(error))),
-        ) if error.severity == "ERROR" => Ok(format!("the server says: {}{}", error.message, explain(&error.message))),
+        ) if !error.ends_session() => Ok(format!("the server says: {}{}", error.message, explain(&error.message))),
         Err(error) => Err(error),
     }
 }

@@ -24,6 +24,14 @@ pub struct ServerError {
     pub routine: Option<String>,
 }
 
+impl ServerError {
+    /// After `FATAL` and `PANIC`, the server closes the connection. After `ERROR`, it has only refused one command.
+    #[must_use]
+    pub fn ends_session(&self) -> bool {
+        self.severity != "ERROR"
+    }
+}
+
 /// Why a replication connection failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicationError {

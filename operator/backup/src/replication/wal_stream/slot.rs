@@ -157,7 +157,7 @@ impl WalSlot {
     async fn move_follower(&mut self, to: Lsn) -> Result<(), ReplicationError> {
         let Some(follower) = &self.follower else { return Ok(()) };
         match move_slot(&mut self.client, follower, to).await {
-            Err(ReplicationError::Server(refusal)) if refusal.severity == "ERROR" => {
+            Err(ReplicationError::Server(refusal)) if !refusal.ends_session() => {
                 tracing::warn!(error = %refusal, "the new replica's slot can't be advanced, so it keeps all WAL of the copy");
                 self.follower = None;
                 Ok(())
