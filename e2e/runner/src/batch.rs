@@ -26,7 +26,7 @@ pub(crate) struct Report {
 }
 
 pub(crate) fn run(batch: &Batch<'_>, sources: &str, steps: &Steps, record: &RecordFile) -> Result<Report, Error> {
-    let (part, events) = (batch.part, steps.name_file(batch.part, "events"));
+    let (part, events) = (batch.listed.part, steps.name_file(batch.listed.part, "events"));
     steps::create(&events)?;
     let names: Vec<_> = batch.units.iter().map(|unit| unit.name.as_str()).collect();
     let command = part.build_units(&names, &events);
@@ -92,7 +92,7 @@ impl Progress<'_> {
 
     /// The limit also holds for what a command does before, between and after its units.
     fn is_over_limit(&self) -> bool {
-        self.running.values().min().unwrap_or(&self.last_event).elapsed() > self.batch.part.limit
+        self.running.values().min().unwrap_or(&self.last_event).elapsed() > self.batch.listed.part.limit
     }
 
     fn has_failure(&self) -> bool {
@@ -101,7 +101,7 @@ impl Progress<'_> {
 
     /// Enters the results that follow from the command's end. Returns the failure that belongs to no unit, if there is one.
     fn conclude(&mut self, end: End, last_line: &str) -> Result<Option<String>, Error> {
-        let part = self.batch.part;
+        let part = self.batch.listed.part;
         let (running, open) = (self.running.clone(), self.list_open());
         let what = match end {
             End::Stopped => return Ok(None),

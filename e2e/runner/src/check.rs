@@ -91,16 +91,14 @@ impl Check {
         loop {
             // A developer may edit the sources during a check. A result counts for the sources from before its build.
             let sources = Sources::observe(&self.steps.root)?;
-            let Some(Batch { part, .. }) = self.decide(listed, &sources)? else { return Ok(()) };
-            // A unit's estimate is its share of the part's cost, so the second decision needs all units of the part.
-            let units = listed.iter().filter(|it| it.part.name == part.name).flat_map(|it| it.units.clone()).collect();
-            let chosen = Listed { part, units };
+            let Some(Batch { listed: chosen, .. }) = self.decide(listed, &sources)? else { return Ok(()) };
+            let part = chosen.part;
             println!("\nPreparing the part {}. Its log is {}.", part.name, self.steps.name_file(part, "log").display());
             let mut is_cluster_sound = self.prepare(part)?;
             if !is_cluster_sound {
-                self.tried.extend(chosen.units);
+                self.tried.extend(chosen.units.clone());
             // The needs have taken some of the time.
-            } else if let Some(batch) = self.decide(slice::from_ref(&chosen), &sources)? {
+            } else if let Some(batch) = self.decide(slice::from_ref(chosen), &sources)? {
                 is_cluster_sound = self.run_batch(&batch, sources.of(part))?;
             }
             if part.cluster == Cluster::Own || (part.cluster == Cluster::Shared && !is_cluster_sound) {
@@ -109,7 +107,7 @@ impl Check {
         }
     }
 
-    fn decide<'a>(&self, listed: &[Listed<'a>], sources: &Sources) -> Result<Option<Batch<'a>>, Error> {
+    fn decide<'a>(&self, listed: &'a [Listed<'a>], sources: &Sources) -> Result<Option<Batch<'a>>, Error> {
         Ok(decide_batch(listed, &self.record.read()?, sources, &self.tried, self.steps.time_left()))
     }
 

@@ -49,13 +49,13 @@ impl Listed<'_> {
 
 /// Units of one part that one command runs.
 pub(crate) struct Batch<'a> {
-    pub(crate) part: &'a Part,
+    pub(crate) listed: &'a Listed<'a>,
     pub(crate) units: Vec<Unit>,
 }
 
 /// The most urgent units that fit into the time that is left. No unit is `tried` twice in one check.
 pub(crate) fn decide_batch<'a>(
-    parts: &[Listed<'a>],
+    parts: &'a [Listed<'a>],
     record: &Record,
     sources: &Sources,
     tried: &BTreeSet<Unit>,
@@ -73,7 +73,7 @@ pub(crate) fn decide_batch<'a>(
                 units.push(unit.clone());
             }
         }
-        (!units.is_empty()).then_some(Batch { part: listed.part, units })
+        (!units.is_empty()).then_some(Batch { listed, units })
     })
 }
 
