@@ -76,8 +76,8 @@ fn faults() -> Vec<Part> {
         fault_part("changes", &[Release], 35, "--group changes").needs("load-former"),
         fault_part("store", &[Release], 30, "--group store"),
         fault_part("cuts", &[Release], 20, "cuts --first 1 --runs 36").needs("load-former").together(4),
-        fault_part("pairs", &[Release], 12, "pairs --first 1 --runs 8").needs("load-former").together(3),
-        fault_part("retirements", &[Release], 5, "pairs --first 1000 --runs 3").needs("load-former").together(3),
+        fault_part("pairs", &[Release], 12, "pairs --first 1 --runs 8").needs("load-former load-pgvector").together(3),
+        fault_part("retirements", &[Release], 5, "pairs --first 1000 --runs 3").needs("load-former load-pgvector").together(3),
         // Its minutes include the build of the last release.
         command("upgrade", &[Release], 35, "make e2e-upgrade").needs("test-cluster").with(EMBEDDED).on(Own),
         command("soak", &[Release], 45, "make soak").needs("test-cluster load-pooler").with(EMBEDDED).on(Shared),
