@@ -102,8 +102,20 @@ impl Site {
         assert!(switches.is_sorted(), "the history goes back: {history:?}");
     }
 
-    /// Closes the segment, as archive_timeout does, and waits for the archiver.
+    /// After a switchover, only the former primary may have its last segment, because `wal_keep_size` is 0 here.
+    /// The operator waits for the same count before it deletes a volume.
+    async fn await_replicas_uploads(&self) {
+        let Some(replica) = &self.replica else { return };
+        let term = Some(self.cluster.register.view().register.term);
+        wait_for(replica, "without unarchived WAL", |status| {
+            status.archive.left_over_term == term && status.archive.left_over == 0
+        })
+        .await;
+    }
+
+    /// Closes the segment, as archive_timeout does, and waits until the store has all WAL.
     pub(super) async fn archive(&self) {
+        self.await_replicas_uploads().await;
         let session = connect(&self.primary, "postgres").await;
         session.execute("SELECT pg_switch_wal()").await.unwrap();
         let pg_wal = self.primary.agent.layout.pgdata.join("pg_wal");
@@ -168,6 +180,7 @@ impl Site {
     }
 
     async fn remove_replica(&mut self) {
+        self.await_replicas_uploads().await;
         if let Some(replica) = self.replica.take() {
             let volume = replica.agent.layout.volume.clone();
             replica.terminate().await;
