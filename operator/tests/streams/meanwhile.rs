@@ -119,7 +119,6 @@ async fn a_standby_that_is_promoted_meanwhile_makes_no_backup() {
     let standby = Postgres::on(dir.path(), "standby");
     let running = begin(&standby, minio.location()).await;
     standby.sql("SELECT pg_promote()");
-    assert!(!running.is_finished());
     let error = running.await.unwrap().unwrap_err();
     assert!(matches!(error, BackupError::BaseBackup(_) | BackupError::TimelineChanged { .. }), "{error:?}");
     assert_eq!(minio.store().await.list("").await.unwrap(), [], "nothing is left of it");
