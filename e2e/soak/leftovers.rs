@@ -39,7 +39,7 @@ async fn observe_instances(cluster: &Cluster) -> Result<Vec<String>> {
         let find = ["find", paths::VOLUME, "-mindepth", "1", "-maxdepth", "1", "-type", "d"];
         let folders =
             kubectl(&cluster.namespace, &[&["exec", &pod, "-c", "postgres", "--"], &find[..]].concat()).await?;
-        let others = folders.lines().filter(|folder| *folder != paths::PGDATA);
+        let others = folders.lines().filter(|&it| it != paths::PGDATA && !it.ends_with(paths::LOAD_HISTORY));
         problems.extend(others.map(|folder| format!("{pod} has the folder {folder}")));
     }
     Ok(problems)

@@ -136,7 +136,7 @@ impl Layout {
     /// The folder with the history of the load. It may be deleted at any time.
     #[must_use]
     pub fn load_history(&self) -> PathBuf {
-        self.volume.join("pgherd.activity")
+        self.volume.join(paths::LOAD_HISTORY)
     }
 
     /// The socket on which `pgherd show-load` reaches the agent.

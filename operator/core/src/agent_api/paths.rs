@@ -4,6 +4,8 @@
 pub const VOLUME: &str = "/var/lib/pgherd/data";
 /// The data directory on it.
 pub const PGDATA: &str = "/var/lib/pgherd/data/pgdata";
+/// The name of the folder on the volume that has the history of the load.
+pub const LOAD_HISTORY: &str = "pgherd.activity";
 /// Mount of the volume for WAL, where there is one.
 pub const WAL_VOLUME: &str = "/var/lib/pgherd/wal";
 /// An emptyDir: `bin/pgherd`, `passwd`, the agent's sockets.
