@@ -43,7 +43,7 @@ pub enum ObjectKind {
 pub enum Deleter {
     /// The process or the cluster that wrote it.
     Writer,
-    /// Whoever removes the remains of backups that were never completed.
+    /// Whoever removes the remains of backups that were never completed, and expired locks.
     Sweeper,
     /// Retention in either store, `pgherd prune`, and the deletion of a Backup.
     Retention,
@@ -133,7 +133,7 @@ impl ObjectKind {
             Self::Departure       => (Database, "notes/departure.json",     256 * KIB,       LOCAL,  &[Writer]),
             Self::BranchNote      => (Database, "notes/branch-*.json",      64 * KIB,        COPIED, &[]),
             Self::BreakNote       => (Database, "notes/break-*.json",       64 * KIB,        COPIED, &[Writer]),
-            Self::Lock            => (Database, "locks/*.json",             KIB,             LOCAL,  &[Writer]),
+            Self::Lock            => (Database, "locks/*.json",             KIB,             LOCAL,  &[Writer, Sweeper]),
         };
         Row { base, path, max_bytes, is_mirrored, deleters }
     }

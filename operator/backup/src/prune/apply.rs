@@ -13,6 +13,7 @@ use super::{
 use crate::{
     create::{SILENT_AGE, SweepScope, sweep_abandoned},
     format::names::RECORD_NAME,
+    restore::sweep_locks,
     store::ObjectStore,
 };
 
@@ -38,7 +39,7 @@ pub async fn apply_prune(
     Ok(outcome)
 }
 
-/// Deletes the planned backups, and then the remains of abandoned ones.
+/// Deletes the planned backups, and then the remains of abandoned ones and of killed readers.
 pub(super) async fn delete_backups(
     store: &ObjectStore,
     location: &ClusterLocation,
@@ -64,6 +65,7 @@ pub(super) async fn delete_backups(
     // Such remains hold all later WAL. The next backup would remove them too, but none can begin in a full bucket.
     let scope = SweepScope { own_id: "", owner: None, silent_age: SILENT_AGE };
     outcome.abandoned = sweep_abandoned(store, location, &scope).await?;
+    sweep_locks(store, location).await?;
     Ok(outcome)
 }
 

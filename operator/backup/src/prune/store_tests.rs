@@ -54,6 +54,24 @@ async fn a_node_whose_clock_is_ahead_of_the_store_s_takes_no_living_reader_for_d
 }
 
 #[tokio::test]
+async fn the_lock_of_a_killed_reader_is_deleted_and_nothing_beside_it() {
+    let (fake, store) = store_with(&[FIRST]).await;
+    let location = fake.location();
+    let lock = |nonce: &str| ObjectKind::Lock.key_of(&location, &format!("{FIRST}.{nonce}"));
+    let (killed, living, foreign) = (lock("killed"), lock("living"), ObjectKind::Lock.folder(&location) + "notes.txt");
+    for (key, minutes) in [(&killed, -16), (&foreign, -16), (&living, -14)] {
+        fake.set_clock(SignedDuration::from_mins(minutes));
+        store.put(key, Bytes::from_static(b"{}")).await.unwrap();
+    }
+    fake.set_clock(SignedDuration::ZERO);
+    let plan = plan_prune(&store, &location, &keep_one()).await.unwrap();
+    assert!(fake.keys().contains(&killed), "a plan deletes nothing");
+    apply_prune(&store, &location, &keep_one(), &plan).await.unwrap();
+    let left: Vec<String> = fake.keys().into_iter().filter(|key| key.contains("/locks/")).collect();
+    assert_eq!(left, [living, foreign]);
+}
+
+#[tokio::test]
 async fn a_store_that_does_not_say_its_time_loses_nothing() {
     let (fake, store) = store_with(&[FIRST, SECOND]).await;
     fake.hide_time();

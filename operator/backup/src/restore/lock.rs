@@ -126,3 +126,14 @@ pub(crate) async fn observe_locks(
     let id = |key: &str| Some(key.strip_prefix(&folder)?.split_once('.')?.0.to_owned());
     Ok(fresh.filter_map(|object| id(&object.key)).collect())
 }
+
+/// Deletes the locks that killed readers have left. They protect nothing, and a reader that is alive after all writes its lock again.
+pub(crate) async fn sweep_locks(store: &ObjectStore, location: &ClusterLocation) -> Result<(), StoreError> {
+    let now = store.observe_time().await?;
+    for object in store.list_objects(&ObjectKind::Lock.folder(location)).await? {
+        if ObjectKind::of(location, &object.key) == Some(ObjectKind::Lock) && !is_fresh(object.modified, now) {
+            Deleter::Sweeper.delete(store, location, &object.key).await?;
+        }
+    }
+    Ok(())
+}

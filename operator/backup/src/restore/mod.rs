@@ -50,7 +50,7 @@ pub use error::RestoreError;
 pub use hold::BackupHold;
 pub use journal::JOURNAL_NAME;
 use journal::Subject;
-pub(crate) use lock::{RestoreLock, observe_deletion, observe_locks};
+pub(crate) use lock::{RestoreLock, observe_deletion, observe_locks, sweep_locks};
 pub use observe::list_files;
 pub(crate) use observe::read_manifest;
 use observe::{ObservedBackup, observe_backup};
