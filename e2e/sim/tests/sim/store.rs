@@ -84,8 +84,10 @@ impl Objects {
         let Some(live) = self.live.get(&key).cloned() else {
             return if apply && !status { self.create(key, patch, wall) } else { refusal(404, "NotFound") };
         };
-        let uid = &patch["metadata"]["uid"];
-        if !uid.is_null() && *uid != live["metadata"]["uid"] {
+        // For the status of a custom resource, the real API server ignores the UID.
+        let field = if status && apply { "resourceVersion" } else { "uid" };
+        let demanded = &patch["metadata"][field];
+        if !demanded.is_null() && *demanded != live["metadata"][field] {
             return if apply { refusal(409, "Conflict") } else { refusal(422, "Invalid") };
         }
         let mut object = live;

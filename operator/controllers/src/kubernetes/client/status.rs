@@ -5,7 +5,7 @@
 //! every time would take the fields from the manager, and after a rollback the earlier release could not remove them.
 
 use kube::{
-    api::{ObjectMeta, Patch, PatchParams},
+    api::{GetParams, ObjectMeta, Patch, PatchParams},
     core::Request,
 };
 use serde::Serialize;
@@ -13,6 +13,9 @@ use serde_json::{Value, json};
 
 use super::{ApiClient, Kind, build_json_patch, decode_metadata, locate_object};
 use crate::{kubernetes::answers::is_gone_or_changed, telemetry::error_chain};
+
+/// How often a status is sent to an object that keeps changing.
+const ATTEMPTS: u32 = 5;
 
 /// When the API server must refuse a status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +36,12 @@ struct StatusWrite<'a> {
     field_manager: &'a str,
 }
 
+impl StatusWrite<'_> {
+    fn name(&self) -> &str {
+        self.metadata.name.as_deref().unwrap_or_default()
+    }
+}
+
 impl ApiClient {
     /// Returns the object's new metadata. `guard` refuses with a conflict.
     pub async fn write_status<K: Kind>(
@@ -49,14 +58,31 @@ impl ApiClient {
             status: serde_json::to_value(status).map_err(kube::Error::SerdeError)?,
             field_manager,
         };
-        self.write_whole(&write, guard).await
+        match guard {
+            StatusGuard::SameObject => self.write_to_same_object(&write).await,
+            StatusGuard::Unchanged => self.write_whole(&write, write.metadata.resource_version.as_deref()).await,
+        }
     }
 
-    async fn write_whole(&self, write: &StatusWrite<'_>, guard: StatusGuard) -> kube::Result<ObjectMeta> {
-        let version = match guard {
-            StatusGuard::SameObject => None,
-            StatusGuard::Unchanged => write.metadata.resource_version.as_deref(),
-        };
+    /// The API server ignores the UID in the apply of a status, and checks only the version. So the UID is compared here.
+    async fn write_to_same_object(&self, write: &StatusWrite<'_>) -> kube::Result<ObjectMeta> {
+        let mut version = write.metadata.resource_version.clone();
+        for _ in 1..ATTEMPTS {
+            let refusal = match self.write_whole(write, version.as_deref()).await {
+                Err(kube::Error::Api(refusal)) if refusal.is_conflict() => refusal,
+                outcome => return outcome,
+            };
+            let request = write.url.get_metadata(write.name(), &GetParams::default());
+            let present = decode_metadata(&self.send(request, false).await?)?;
+            if present.uid != write.metadata.uid {
+                return Err(kube::Error::Api(refusal));
+            }
+            version = present.resource_version;
+        }
+        self.write_whole(write, version.as_deref()).await
+    }
+
+    async fn write_whole(&self, write: &StatusWrite<'_>, version: Option<&str>) -> kube::Result<ObjectMeta> {
         let answer = match self.apply_status(write, version).await {
             // The leftovers of a removed part can lack a field that the schema requires.
             Err(kube::Error::Api(refusal)) if refusal.is_invalid() => return self.replace_status(write, version).await,
@@ -107,8 +133,7 @@ impl ApiClient {
         params: &PatchParams,
         patch: &Patch<Value>,
     ) -> kube::Result<String> {
-        let name = write.metadata.name.as_deref().unwrap_or_default();
-        self.send(write.url.patch_subresource("status", name, params, patch), false).await
+        self.send(write.url.patch_subresource("status", write.name(), params, patch), false).await
     }
 }
 

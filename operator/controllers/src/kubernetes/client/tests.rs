@@ -44,13 +44,21 @@ fn stored(version: &str, status: &Value) -> (u16, Value) {
 
 /// Writes the status of a schedule that was read in version 7. Returns the new version, and the bodies of the requests.
 async fn write(status: &Value, answers: Vec<(u16, Value)>) -> (kube::Result<Option<String>>, Vec<Value>) {
+    write_guarded(status, StatusGuard::Unchanged, answers).await
+}
+
+async fn write_guarded(
+    status: &Value,
+    guard: StatusGuard,
+    answers: Vec<(u16, Value)>,
+) -> (kube::Result<Option<String>>, Vec<Value>) {
     let schedule: BackupSchedule = serde_json::from_value(json!({
         "metadata": {"name": "nightly", "namespace": "web", "uid": "u", "resourceVersion": "7"},
         "spec": {"clusterRef": {"name": "shop"}, "schedule": "0 3 * * *"},
     }))
     .unwrap();
     let (client, requests) = script(answers);
-    let written = client.write_status(&schedule, status, "test", StatusGuard::Unchanged).await;
+    let written = client.write_status(&schedule, status, "test", guard).await;
     let bodies = requests.lock().unwrap().iter().map(|(_, body)| body.clone()).collect();
     (written.map(|metadata| metadata.resource_version), bodies)
 }
@@ -101,6 +109,22 @@ async fn a_field_or_a_condition_that_stays_after_the_apply_is_removed() {
         assert_eq!(version.unwrap().as_deref(), Some("9"));
         assert_eq!(requests[1][1], json!({"op": "add", "path": "/status", "value": status}));
         assert_eq!(requests[1][2]["value"], "8", "it must not overwrite what a Job has written since");
+    }
+}
+
+#[tokio::test]
+async fn a_status_reaches_a_changed_object_but_not_one_that_was_created_again() {
+    let answers = |uid: &str| {
+        let found = json!({"metadata": {"uid": uid, "resourceVersion": "8"}});
+        vec![refusal(409, "Conflict"), (200, found), stored("9", &json!({}))]
+    };
+    let (version, requests) = write_guarded(&json!({}), StatusGuard::SameObject, answers("u")).await;
+    let demanded = [0, 2].map(|at| requests[at]["metadata"]["resourceVersion"].as_str());
+    assert_eq!((version.unwrap().as_deref(), demanded), (Some("9"), [Some("7"), Some("8")]));
+    for (guard, uid, count) in [(StatusGuard::SameObject, "another", 2), (StatusGuard::Unchanged, "u", 1)] {
+        let (refused, requests) = write_guarded(&json!({}), guard, answers(uid)).await;
+        assert!(matches!(refused, Err(kube::Error::Api(refusal)) if refusal.is_conflict()), "{guard:?}");
+        assert_eq!(requests.len(), count, "{guard:?}");
     }
 }
 
