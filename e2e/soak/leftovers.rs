@@ -32,6 +32,7 @@ pub(crate) async fn observe(scene: &Scene) -> Result<Vec<String>> {
 
 async fn observe_instances(cluster: &Cluster) -> Result<Vec<String>> {
     let (primary, mut problems) = (cluster.primary().await?, Vec::new());
+    let load_history = format!("{}/{}", paths::VOLUME, paths::LOAD_HISTORY);
     for pod in cluster.pods().await?.iter().map(ResourceExt::name_any) {
         let sql = "SELECT slot_name, active FROM pg_replication_slots";
         let slots = psql(&cluster.namespace, &pod, "postgres", sql).await?;
@@ -39,7 +40,7 @@ async fn observe_instances(cluster: &Cluster) -> Result<Vec<String>> {
         let find = ["find", paths::VOLUME, "-mindepth", "1", "-maxdepth", "1", "-type", "d"];
         let folders =
             kubectl(&cluster.namespace, &[&["exec", &pod, "-c", "postgres", "--"], &find[..]].concat()).await?;
-        let others = folders.lines().filter(|&it| it != paths::PGDATA && !it.ends_with(paths::LOAD_HISTORY));
+        let others = folders.lines().filter(|&it| it != paths::PGDATA && it != load_history);
         problems.extend(others.map(|folder| format!("{pod} has the folder {folder}")));
     }
     Ok(problems)

@@ -2,6 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use kube::Client;
+use pgherd_core::agent_api::paths;
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
@@ -151,11 +152,8 @@ async fn each_of_four_cases_names_its_own_cause_also_after_a_restart() -> Result
             shop.editor.expect(&format!("top shop --at {}", at.strftime("%H:%MZ")), 0, "Most likely cause").await?;
         }
         shop.editor.expect("top shop --since 15m", 0, "PostgreSQL started on shop-0").await?;
-        let files = kubectl(
-            namespace,
-            &["exec", "shop-0", "-c", "postgres", "--", "sh", "-c", "cat /var/lib/pgherd/data/pgherd.activity/*"],
-        )
-        .await?;
+        let print = format!("cat {}/{}/*", paths::VOLUME, paths::LOAD_HISTORY);
+        let files = kubectl(namespace, &["exec", "shop-0", "-c", "postgres", "--", "sh", "-c", &print]).await?;
         claim(files.contains("ALTER TABLE orders") && !files.contains(SECRET), || files.clone())
     })
     .await
