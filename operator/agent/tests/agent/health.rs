@@ -125,13 +125,29 @@ async fn a_wrong_password_is_not_taken_for_a_client_without_tls() {
 async fn an_error_that_repeats_for_a_minute_is_reported_while_the_primary_serves() {
     let cluster = build_cluster(1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
-    let (password, away) = (cluster.root.path().join("app/password"), cluster.root.path().join("password"));
-    std::fs::rename(&password, &away).unwrap();
+    // The agent writes this file whenever it differs, and a file can't replace a folder.
+    let obstacle = primary.agent.layout.pgdata.join("pg_ident.conf");
+    std::fs::remove_file(&obstacle).unwrap();
+    std::fs::create_dir(&obstacle).unwrap();
     let status = wait_for(&primary, "failing", |status| status.health.repeated_error.is_some()).await;
-    assert!(status.health.repeated_error.unwrap().contains("no password"));
+    assert!(status.health.repeated_error.unwrap().contains("pg_ident.conf"));
     assert!(status.phase == Phase::Primary && is_ready(&primary).await);
-    std::fs::rename(&away, &password).unwrap();
+    std::fs::remove_dir(&obstacle).unwrap();
     primary.config.send_modify(|_| {});
     wait_for(&primary, "well again", |status| status.health.repeated_error.is_none()).await;
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_secret_without_a_password_is_reported_while_the_primary_serves() {
+    let cluster = build_cluster(1);
+    let primary = bring_up(&cluster, 1).await.pop().unwrap();
+    let (password, away) = (cluster.root.path().join("app/password"), cluster.root.path().join("password"));
+    std::fs::rename(&password, &away).unwrap();
+    let status = wait_for(&primary, "failing", |status| status.health.housekeeping_error.is_some()).await;
+    assert!(status.health.housekeeping_error.unwrap().contains("no password"));
+    assert!(status.phase == Phase::Primary && is_ready(&primary).await);
+    std::fs::rename(&away, &password).unwrap();
+    wait_for(&primary, "well again", |status| status.health.housekeeping_error.is_none()).await;
     primary.terminate().await;
 }
