@@ -1,16 +1,17 @@
 //! The workloads by which the memory guard is judged. Each is a script for bash in an instance's container.
 
 /// `hold` takes so many megabytes, and keeps them for so many seconds. `spin` only keeps the processor busy.
-/// `grow` takes at most 20 MB in a second, keeps the processor busy meanwhile, and then keeps the memory for 3 seconds.
 /// `fill_caches` leaves 6 MB in an idle session.
+///
+/// `hold` takes at most 20 MB in a second, and keeps the processor busy meanwhile. At the full speed of a fast processor, a crowd
+/// of queries can use up the guard's reserve before the chosen sessions have ended.
 pub(super) const SETUP: &str = "CREATE EXTENSION dblink;
     CREATE PROCEDURE hold(megabytes int, seconds int) LANGUAGE plpgsql AS $$ DECLARE kept text[]; BEGIN
-      FOR i IN 1..megabytes LOOP kept[i] := repeat('x', 1000000); END LOOP; COMMIT; PERFORM pg_sleep(seconds); END $$;
+      FOR i IN 1..megabytes LOOP kept[i] := repeat('x', 1000000);
+        WHILE clock_timestamp() < now() + i * interval '50ms' LOOP END LOOP; END LOOP;
+      COMMIT; PERFORM pg_sleep(seconds); END $$;
     CREATE PROCEDURE spin(seconds int) LANGUAGE plpgsql AS $$ BEGIN
       WHILE clock_timestamp() < now() + seconds * interval '1s' LOOP PERFORM repeat('x', 1000000); END LOOP; END $$;
-    CREATE PROCEDURE grow(megabytes int) LANGUAGE plpgsql AS $$ DECLARE kept text[]; BEGIN
-      FOR i IN 1..megabytes LOOP kept[i] := repeat('x', 1000000);
-        WHILE clock_timestamp() < now() + i * interval '50ms' LOOP END LOOP; END LOOP; PERFORM pg_sleep(3); END $$;
     CREATE PROCEDURE fill_caches() LANGUAGE plpgsql AS $$ BEGIN
       FOR i IN 1..60 LOOP PERFORM set_config('cache.part' || i, repeat('x', 100000), false); END LOOP; END $$";
 
@@ -84,8 +85,7 @@ pub(super) fn list_excessive(limit_mib: u32) -> Vec<Workload> {
     let buffer = sql(&format!("SELECT length(string_agg(line, '')) FROM ({rows}) lines;"));
     let stubborn = sql("DO $$ DECLARE kept text[]; BEGIN FOR i IN 1..1600 LOOP BEGIN kept[i] := repeat('x', 1000000);
         EXCEPTION WHEN out_of_memory THEN NULL; END; END LOOP; RAISE 'the loop has ended'; END $$;");
-    // The pace must not depend on the processor. At full speed, fast cores can use up the reserve before the victims have ended.
-    let crowd = format!("seq 12 | xargs -P 12 -I N psql app -qc 'CALL grow({})'", limit_mib / 7);
+    let crowd = format!("seq 12 | xargs -P 12 -I N psql app -qc 'CALL hold({}, 3)'", limit_mib / 7);
     let decoding = format!(
         "psql app -qc \"SELECT pg_logical_emit_message(true, 'test', repeat('x', 1000000)) FROM generate_series(1, {limit_mib})\" >/dev/null"
     );
