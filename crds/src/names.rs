@@ -15,6 +15,8 @@ pub mod keys {
     pub const ROLE_OF: &str = "pgherd.dev/role-of";
     /// Label on backups and Jobs: the schedule that made them.
     pub const SCHEDULE: &str = "pgherd.dev/schedule";
+    /// Label on the BackupSchedule that the operator gives a cluster, and on that schedule's Backups: `true`.
+    pub const AUTOMATIC: &str = "pgherd.dev/automatic";
     /// Label on Jobs and their pods: the backup that they run.
     pub const BACKUP: &str = "pgherd.dev/backup";
     /// Label on the operator's own pods, by which a NetworkPolicy lets them in: `operator`.
@@ -38,6 +40,8 @@ pub mod keys {
     pub const ACCEPT_SORT_ORDER: &str = "pgherd.dev/accept-sort-order";
     /// Annotation on a PostgresCluster that shows `RestoreInDoubt`. Its value is the object's UID, so it can't apply to a later object.
     pub const RESTORE_ANYWAY: &str = "pgherd.dev/restore-anyway";
+    /// Annotation on a PostgresCluster that shows `BackupsFound`. Its value is the object's UID, so it can't apply to a later object.
+    pub const START_EMPTY: &str = "pgherd.dev/start-empty";
     /// Annotation on a retired PostgresCluster and on its volume claims: a [`crate::handover::HandoverNote`].
     pub const HANDOVER: &str = "pgherd.dev/handover";
     /// Annotation on a PostgresCluster whose volumes were retired: `dismiss-ID` ends the warning, and `override-ID` also starts a cluster
@@ -118,6 +122,8 @@ derived! {
     instance_account => "-instance";
     /// ServiceAccount, Role and RoleBinding of the backup Jobs.
     backup_account => "-backup";
+    /// The BackupSchedule of a cluster that has none of the user's.
+    automatic_schedule => "-automatic";
     /// PodDisruptionBudget over all instances.
     pdb => "-pods";
     /// PodDisruptionBudget of the primary.

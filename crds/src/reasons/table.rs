@@ -108,6 +108,12 @@ reasons! {
     Suspended => NeedsYou, "a suspended cluster does not fail over, and a suspended schedule makes no backups", "remove `spec.suspend` from the object";
     Hibernated => Notice, "stopped on purpose", "`kubectl scale pgc CLUSTER --replicas=N`";
 
+    // A new cluster that would start empty.
+    BackupsFound => NeedsYou, "the new cluster does not start empty, because the object store has backups under its name",
+        "restore them, or set the annotation `pgherd.dev/start-empty`. The message has both commands", "recover.md#the-cluster-shows-backupsfound";
+    WaitingForStore => NeedsYou, "the new cluster does not start, because it can't ask the object store for backups under its name",
+        "repair the object store or its Secret, or correct `spec.backup.objectStore`: `kubectl edit pgc CLUSTER`", "recover.md#the-cluster-shows-backupsfound";
+
     // A cluster that restores itself.
     ArchiveInUse => NeedsYou, "the new cluster does not start, because a running cluster of the same name uses its archive",
         "set another `spec.backup.objectStore.prefix`. If the other cluster has been lost since, delete this one and create it again",
@@ -371,7 +377,7 @@ reasons! {
 
     // Backups.
     NotConfigured | NoObjectStore => Notice, "the cluster has no object store, so nothing is backed up",
-        "set `spec.backup.objectStore`, and add a BackupSchedule", "backup.md";
+        "set `spec.backup.objectStore`", "backup.md";
     NoBackup => NeedsYou, "there is no backup, so nothing can be restored",
         "make a backup now, and add a BackupSchedule if there is none: `kubectl pgherd backup CLUSTER`", "backup.md";
     FirstBackupPending => Notice, "the first backup is under way or scheduled, and nothing can be restored until then",
@@ -383,7 +389,7 @@ reasons! {
     ArchivingNeedsRestart => NeedsYou, "WAL is not archived until the instances restart, and that restart is waiting",
         "restart them now: `kubectl pgherd restart CLUSTER`";
     NoSchedule => Notice, "the cluster has an object store, but no BackupSchedule",
-        "add a BackupSchedule with `clusterRef: {name: CLUSTER}`, unless something else creates its Backups";
+        "set `spec.backup.automatic: true`, or add a BackupSchedule with `clusterRef: {name: CLUSTER}`, unless something else creates its Backups";
     ScheduleSuspended => Notice, "every BackupSchedule of the cluster is suspended", "remove its `spec.suspend`: `kubectl edit pgbs NAME`";
     EarlierDatabase => NeedsYou, "the cluster started empty, and the object store has backups of an earlier database with its name",
         "to get that data back, recover a cluster from the `systemId` in the message. Otherwise wait for a day, or dismiss this: `kubectl annotate pgc CLUSTER pgherd.dev/earlier-database=dismiss`",

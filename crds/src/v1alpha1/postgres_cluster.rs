@@ -136,7 +136,7 @@ use super::{role::ClusterRole, shared::LocalReference};
     .message("a standby cannot have scripts with run: EachCopy, because they would mask its data at the promotion: remove those scripts"))]
 #[x_kube(validation = Rule::new("!has(self.retired) || !self.retired || (self.instances == 0 && has(self.backup))")
     .message("retired needs instances: 0, and backup.objectStore, from which the standby gets the WAL"))]
-#[x_kube(validation = Rule::new("!(has(self.backup) && has(self.backup.restoreOnCreate) && has(self.bootstrap) && has(self.bootstrap.recovery))")
+#[x_kube(validation = Rule::new("!(has(self.backup) && has(self.backup.restoreOnCreate) && self.backup.restoreOnCreate != 'Never' && has(self.bootstrap) && has(self.bootstrap.recovery))")
     .message("backup.restoreOnCreate cannot be combined with bootstrap.recovery: when the cluster has its database, remove bootstrap and add restoreOnCreate"))]
 pub struct PostgresClusterSpec {
     /// The major version of PostgreSQL. The operator chooses the image for it. Default: 17, or the version of the

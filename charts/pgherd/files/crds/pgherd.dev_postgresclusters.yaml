@@ -454,6 +454,13 @@ spec:
                 description: 'The object store for backups and WAL. Default: nothing is backed up or archived.'
                 nullable: true
                 properties:
+                  automatic:
+                    description: |-
+                      Whether the cluster gets the BackupSchedule `<cluster>-automatic` while no other schedule names it. That schedule
+                      runs daily and keeps 14 days. The first backup is made in either case. Default: true, but false for a cluster
+                      that was created before pgherd 0.12.0.
+                    nullable: true
+                    type: boolean
                   compression:
                     description: 'The compression level of backups. Default: level 1 of zstd.'
                     nullable: true
@@ -936,10 +943,12 @@ spec:
                     description: |-
                       Makes a cluster that is created without its volumes restore its newest archived commit from the object store. The lost cluster
                       must have had this field too. `IfFound` starts empty if the store holds nothing under the cluster's name, and `Always` never
-                      does. Default: a new cluster starts empty.
+                      does. `Never` starts empty whatever the store holds. Default: a new cluster starts empty only if the store has no backup under its
+                      name, and otherwise waits for you.
                     enum:
                     - IfFound
                     - Always
+                    - Never
                     nullable: true
                     type: string
                 required:
@@ -3741,7 +3750,7 @@ spec:
             - message: 'retired needs instances: 0, and backup.objectStore, from which the standby gets the WAL'
               rule: '!has(self.retired) || !self.retired || (self.instances == 0 && has(self.backup))'
             - message: 'backup.restoreOnCreate cannot be combined with bootstrap.recovery: when the cluster has its database, remove bootstrap and add restoreOnCreate'
-              rule: '!(has(self.backup) && has(self.backup.restoreOnCreate) && has(self.bootstrap) && has(self.bootstrap.recovery))'
+              rule: '!(has(self.backup) && has(self.backup.restoreOnCreate) && self.backup.restoreOnCreate != ''Never'' && has(self.bootstrap) && has(self.bootstrap.recovery))'
           status:
             default:
               observedGeneration: -1
@@ -3759,6 +3768,9 @@ spec:
                   is no such problem.
                 nullable: true
                 type: string
+              automaticBackupsByDefault:
+                description: The default of `spec.backup.automatic` for this cluster. Absent means false.
+                type: boolean
               backup:
                 description: What can be restored from the object store; absent without one.
                 nullable: true

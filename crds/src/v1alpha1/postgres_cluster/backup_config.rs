@@ -17,6 +17,11 @@ use crate::v1alpha1::{
 pub struct BackupConfig {
     /// The object store.
     pub object_store: ObjectStore,
+    /// Whether the cluster gets the BackupSchedule `<cluster>-automatic` while no other schedule names it. That schedule
+    /// runs daily and keeps 14 days. The first backup is made in either case. Default: true, but false for a cluster
+    /// that was created before pgherd 0.12.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub automatic: Option<bool>,
     /// Encrypts backups and WAL with age before they leave the pods. Objects that are already in the store stay as they
     /// are. Default: no encryption.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -52,13 +57,16 @@ pub struct BackupConfig {
 
 /// Makes a cluster that is created without its volumes restore its newest archived commit from the object store. The lost cluster
 /// must have had this field too. `IfFound` starts empty if the store holds nothing under the cluster's name, and `Always` never
-/// does. Default: a new cluster starts empty.
+/// does. `Never` starts empty whatever the store holds. Default: a new cluster starts empty only if the store has no backup under its
+/// name, and otherwise waits for you.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum RestoreOnCreate {
     /// It starts empty if the object store holds nothing under its name.
     IfFound,
     /// It never starts empty.
     Always,
+    /// It always starts empty, and does not ask the object store.
+    Never,
 }
 
 /// Bounds of the level of zstd: it is 1, or the bound that keeps it away from 1.

@@ -12,7 +12,7 @@ use super::{ValidatedCluster, problems::Problems};
 
 pub(super) fn validate_resume(cluster: &PostgresCluster, problems: &mut Problems) -> Option<ResumeConfig> {
     let spec = &cluster.spec;
-    let policy = spec.backup.as_ref()?.restore_on_create?;
+    let policy = spec.backup.as_ref()?.restore_on_create.filter(|policy| *policy != RestoreOnCreate::Never)?;
     if spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.recovery.is_some()) {
         problems
             .add("spec.backup.restoreOnCreate", "cannot be combined with spec.bootstrap.recovery: remove one of them");
