@@ -3,6 +3,7 @@
 use std::{io, path::PathBuf};
 
 use jiff::Timestamp;
+use pgherd_core::agent_api::EmptyStartRefusal;
 
 use crate::{
     base::causes::describe_chain,
@@ -39,6 +40,9 @@ pub enum StepError {
     /// What the first data directory is to be made from is not there or can't be reached; nothing of it was read.
     #[error("{what}: {why}")]
     Plan { what: &'static str, why: String },
+    /// A new cluster can't ask the object store whether it may start empty.
+    #[error(transparent)]
+    StoreAwaited(EmptyStartRefusal),
     /// The first data directory could not be made.
     #[error("{what}: {why}")]
     Bootstrap { what: &'static str, why: String },

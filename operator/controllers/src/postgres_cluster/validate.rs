@@ -4,6 +4,7 @@
 mod bootstrap;
 mod cloud;
 mod cluster;
+mod empty_start;
 mod extensions;
 pub mod former_retirement;
 mod image;
@@ -50,6 +51,7 @@ use pgherd_crds::{
 
 pub use self::{
     cluster::{InstancesKept, Requests, Scheduling, ValidatedCluster, ValidatedStorage, ValidatedStore},
+    empty_start::{EmptyStart, build_restore_patch},
     extensions::ExtensionImages,
     image::PendingUpgrade,
     masking::awaits_masking,
@@ -134,6 +136,7 @@ pub fn validate_cluster(
         replica_source: spec.replica_source.unwrap_or_default(),
         bootstrap,
         resume: resume::validate_resume(cluster, &mut problems),
+        empty_start: empty_start::validate_empty_start(cluster),
         kept_claims: references.kept_claims.clone(),
         expires: keep_for::validate_keep_for(spec, &mut problems),
         restore: restore::validate_restore(spec, &mut problems),

@@ -238,6 +238,9 @@ pub struct InstanceConfig {
     /// `spec.backup.restoreOnCreate`. It is no variant of `bootstrap`, because earlier agents could not parse one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume: Option<ResumeConfig>,
+    /// The first database may begin empty only if the store is proven to have no backup under the cluster's name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guards_empty_start: bool,
     /// `status.origin`. A restore in place needs it when the data that names it has been moved aside.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
@@ -324,6 +327,7 @@ impl InstanceConfig {
             size: InstanceSize::default(),
             bootstrap,
             resume: None,
+            guards_empty_start: false,
             origin: None,
             dismissal: None,
             standby: None,

@@ -5,6 +5,7 @@ mod config;
 mod content;
 mod data_source;
 mod digest;
+mod empty_start;
 mod health;
 mod initdb;
 mod migration;
@@ -39,6 +40,7 @@ pub use config::{
 pub use content::{Defect, VolumeContent};
 pub use data_source::DataSource;
 pub use digest::HEARTBEAT;
+pub use empty_start::{EmptyStartRefusal, FoundBackups};
 pub use health::{
     Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayObstacle, Replayed, ReplicaLag, VolumeFault, Wraparound,
 };

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::EmptyStartRefusal;
 use crate::backup::resume::Obstacle;
 
 /// A living cluster looks for knocks this often, in milliseconds. Newcomers of later versions rely on it, so it must never grow.
@@ -55,6 +56,9 @@ pub struct ResumeStatus {
     /// On the first holder: why it neither restores nor starts empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<Obstacle>,
+    /// On the first holder of a cluster without the field: why it does not start empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<EmptyStartRefusal>,
     /// On the holder: what it found when it last brought `current.json` up to date.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub standing: Option<Standing>,

@@ -13,7 +13,7 @@ use pgherd_crds::{
 use sha2::{Digest, Sha256};
 
 use super::{BuildError, metadata};
-use crate::postgres_cluster::validate::ValidatedCluster;
+use crate::postgres_cluster::validate::{EmptyStart, ValidatedCluster};
 
 /// The key of the ConfigMap.
 pub const INSTANCE_JSON: &str = "instance.json";
@@ -56,6 +56,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         monitoring: cluster.monitoring.as_ref().map(|_| MonitoringConfig::default()),
         bootstrap: cluster.bootstrap.clone(),
         resume: cluster.resume.clone(),
+        guards_empty_start: matches!(cluster.empty_start, EmptyStart::Guarded(_)),
         origin: None,
         dismissal: cluster.requests.dismissal.clone(),
         standby: cluster.standby.clone(),

@@ -23,7 +23,10 @@ use super::{
     schedules::find_next_run,
     window::{find_place, find_reason, list_own, restorable_window},
 };
-use crate::condition::{Draft, Status};
+use crate::{
+    condition::{Draft, Status},
+    postgres_cluster::validate::EmptyStart,
+};
 
 /// For so long WAL may fail to reach the store before that is no hiccup any more.
 const HICCUP: SignedDuration = SignedDuration::from_mins(10);
@@ -82,7 +85,8 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
     }
     let look = find_look(input);
     let has_resumed = input.cluster.resume.is_some() && input.cluster.status.recovery.is_some();
-    let is_dismissed = has_resumed || input.earlier_database == Some(DISMISS);
+    let is_dismissed =
+        has_resumed || input.cluster.empty_start == EmptyStart::Ordered || input.earlier_database == Some(DISMISS);
     let lasts = |reason: Reason| OF_A_LOOK.contains(&reason) && !(is_dismissed && reason == Reason::EarlierDatabase);
     let is_of_a_look = |reason: &str| Reason::parse(reason).is_some_and(lasts);
     if let Some(known) = input.published(BACKUP_HEALTHY).filter(|known| look.is_none() && is_of_a_look(&known.reason)) {
@@ -118,7 +122,7 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
             "backups begin when the instances have restarted".to_owned(),
         );
     }
-    if look.is_none() && may_restore_itself(input) {
+    if look.is_none() && may_have_earlier_backups(input) {
         let message = "the backups in the object store are listed when the first primary serves".to_owned();
         return draft(Status::Unknown, Reason::Bootstrapping, message);
     }
@@ -128,12 +132,13 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
     }
 }
 
-/// A new cluster with `restoreOnCreate` may have the backups of a lost one, and no Backup object tells of those.
-fn may_restore_itself(input: &StatusInput<'_>) -> bool {
+/// A new cluster may have the backups of a lost one, and no Backup object tells of those.
+fn may_have_earlier_backups(input: &StatusInput<'_>) -> bool {
     let has_database = input.cluster.status.system_id.is_some()
         || input.observed.register().is_some_and(|register| register.system_id.is_some());
     let was_unknown = input.published(BACKUP_HEALTHY).is_some_and(|known| known.reason == Reason::Bootstrapping);
-    input.cluster.resume.is_some() && (!has_database || was_unknown)
+    let asks_store = input.cluster.resume.is_some() || matches!(input.cluster.empty_start, EmptyStart::Guarded(_));
+    asks_store && (!has_database || was_unknown)
 }
 
 fn describe_earlier(input: &StatusInput<'_>, EarlierDatabase { system_id, last_backup }: &EarlierDatabase) -> String {

@@ -8,6 +8,7 @@ mod cleanup;
 mod collations;
 mod current;
 mod damage;
+mod empty_start;
 mod foreign_voters;
 mod former_server;
 mod kept_backups;

@@ -2,6 +2,7 @@
 
 mod archiving;
 mod certificates;
+mod empty_start;
 mod failovers;
 mod health;
 mod lost_commits;

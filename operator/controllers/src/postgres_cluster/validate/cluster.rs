@@ -77,6 +77,7 @@ pub struct ValidatedCluster {
     pub bootstrap: Bootstrap,
     /// `spec.backup.restoreOnCreate`.
     pub resume: Option<ResumeConfig>,
+    pub empty_start: super::EmptyStart,
     /// Set while the cluster is a standby, until the status shows its promotion.
     pub standby: Option<StandbyConfig>,
     /// Fields of a standby's spec that take effect only after its promotion.

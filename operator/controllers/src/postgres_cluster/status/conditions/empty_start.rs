@@ -1,0 +1,42 @@
+//! Why a new cluster does not start empty, and the ways on.
+
+use pgherd_core::agent_api::EmptyStartRefusal;
+use pgherd_crds::{Reason, names::keys};
+
+use super::{StatusInput, Why, why};
+use crate::postgres_cluster::validate::{EmptyStart, ValidatedCluster, build_restore_patch};
+
+/// What the first holder has found, from its first look at the object store on.
+pub(super) fn find_refusal(input: &StatusInput<'_>) -> Option<Why> {
+    let ValidatedCluster { name, namespace, uid, empty_start, .. } = input.cluster;
+    let EmptyStart::Guarded(backup) = empty_start else { return None };
+    let refusal = find_reported(input)?;
+    let order = format!("kubectl annotate pgc {name} -n {namespace} --overwrite {}={uid}", keys::START_EMPTY);
+    Some(match refusal {
+        EmptyStartRefusal::StoreFails(_) => {
+            let message = format!("{refusal}. pgherd keeps asking. To start empty without an answer, run: {order}");
+            why(Reason::WaitingForStore, message)
+        }
+        EmptyStartRefusal::BackupsFound(found) => {
+            let patch = build_restore_patch(backup, name, namespace, found);
+            let message = format!(
+                "{found}, so the cluster does not start empty.\n\
+                 To restore them, run: kubectl patch pgc {name} -n {namespace} --type=merge -p '{patch}'\n\
+                 To start empty this one time, run: {order}\n\
+                 For a throwaway cluster that always starts empty, set spec.backup.restoreOnCreate to Never"
+            );
+            why(Reason::BackupsFound, message)
+        }
+    })
+}
+
+/// A store that is only starting needs nobody, and a stall would fail the sync of a GitOps tool. So it must have failed for a minute.
+pub(super) fn find_lasting_refusal(input: &StatusInput<'_>) -> Option<Why> {
+    let repeats = input.holder_status()?.health.repeated_error.is_some();
+    let is_final = matches!(find_reported(input)?, EmptyStartRefusal::BackupsFound(_));
+    find_refusal(input).filter(|_| repeats || is_final)
+}
+
+fn find_reported<'a>(input: &'a StatusInput<'_>) -> Option<&'a EmptyStartRefusal> {
+    input.holder_status().filter(|status| status.member.is_none())?.resume.as_ref()?.refusal.as_ref()
+}

@@ -1,0 +1,61 @@
+//! Whether a new cluster may start empty while the object store has backups under its name, and how it gets them back instead.
+
+use kube::ResourceExt;
+use pgherd_core::agent_api::FoundBackups;
+use pgherd_crds::{
+    PostgresCluster,
+    names::keys,
+    v1alpha1::{
+        postgres_cluster::{BackupConfig, RestoreOnCreate},
+        shared::ObjectStore,
+    },
+};
+use serde_json::{Value, json};
+
+/// What holds for a cluster whose volumes are empty.
+#[derive(Clone, Debug, PartialEq)]
+pub enum EmptyStart {
+    /// It has no store, or it gets its data from a recovery, from `restoreOnCreate` or from a migration.
+    Unguarded,
+    /// The user wants it empty, whatever the store has.
+    Ordered,
+    /// It starts empty only if the store is proven to have no backup under its name.
+    Guarded(Box<BackupConfig>),
+}
+
+pub(super) fn validate_empty_start(cluster: &PostgresCluster) -> EmptyStart {
+    let spec = &cluster.spec;
+    let Some(backup) = &spec.backup else { return EmptyStart::Unguarded };
+    let recovers = spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.recovery.is_some());
+    let order = cluster.annotations().get(keys::START_EMPTY);
+    let is_ordered = order.is_some_and(|uid| Some(uid.trim()) == cluster.metadata.uid.as_deref());
+    match backup.restore_on_create {
+        Some(RestoreOnCreate::IfFound | RestoreOnCreate::Always) => EmptyStart::Unguarded,
+        Some(RestoreOnCreate::Never) => EmptyStart::Ordered,
+        None if is_ordered => EmptyStart::Ordered,
+        None if recovers || spec.migration.is_some() => EmptyStart::Unguarded,
+        None => EmptyStart::Guarded(Box::new(backup.clone())),
+    }
+}
+
+/// The merge patch that makes the cluster restore these backups. The restored cluster must not write into their folder, so it gets
+/// another prefix.
+#[must_use]
+pub fn build_restore_patch(backup: &BackupConfig, name: &str, namespace: &str, found: &FoundBackups) -> Value {
+    let prefix_of = |store: &ObjectStore| store.prefix.as_deref().unwrap_or(namespace).trim_end_matches('/').to_owned();
+    let moved = |store: &ObjectStore| json!({"objectStore": {"prefix": format!("{}-restored", prefix_of(store))}});
+    let source = ObjectStore { prefix: Some(prefix_of(&backup.object_store)), ..backup.object_store.clone() };
+    let mut from = json!({"cluster": name, "systemId": found.system_id, "objectStore": source});
+    if let Some(encryption) = &backup.encryption {
+        from["encryption"] = json!({"identitySecretRef": encryption.identity_secret_ref});
+    }
+    let mut spec =
+        json!({"bootstrap": {"initdb": null, "recovery": {"from": from}}, "backup": moved(&backup.object_store)});
+    if let Some(mirror) = &backup.mirror {
+        spec["backup"]["mirror"] = moved(&mirror.object_store);
+    }
+    if let Some(version) = found.other_version {
+        spec["version"] = json!(version);
+    }
+    json!({"spec": spec})
+}
