@@ -14,6 +14,7 @@ use pgherd_e2e::{
     namespace, operators,
     postgres::quick_psql,
     probes::{ProbeFiles, Probes},
+    replicas::compare_replicas,
     rest::wait_rest,
     rough::RoughWorkload,
     wait::{Polled, until},
@@ -118,12 +119,17 @@ async fn run_once(
                 drop(backed.proxy.heal().await);
             }
             phases.end("healing");
-            let finished = match rough.filter(|_| !fault.has(Property::LeavesNothing)) {
-                Some(rough) => rough.finish(&scene.cluster).await,
-                None => Ok(()),
+            let ended = match rough.filter(|_| !fault.has(Property::LeavesNothing)) {
+                Some(rough) => rough.end(&scene.cluster).await.map(Some),
+                None => Ok(None),
             };
             phases.end("recovery");
             let checked = check(&scene, mode, fault, feed, result, &mut phases).await;
+            // This reads the primary, so it comes after the comparison of the replicas.
+            let finished = match ended {
+                Ok(Some(ended)) => ended.check(&scene.cluster).await,
+                other => other.map(drop),
+            };
             for note in scene.notes() {
                 result.add_note(&note);
             }
@@ -269,6 +275,9 @@ async fn check(
     result.overlap_ms += overlap;
     let promised = scene.probes.promised();
     scene.writer.pause_and_settle().await?;
+    // The probes go on writing.
+    let compared = if settled.is_ok() { compare_replicas(&scene.cluster, &["public.probe"]).await } else { Ok(()) };
+    phases.end("replicas");
     let verified = scene.writer.verify().await?;
     result.acked += verified.acknowledged + verified.lists.acknowledged;
     result.lost += verified.lost + verified.lists.lost;
@@ -280,7 +289,7 @@ async fn check(
         verified.lists.acknowledged,
         verified.lost + verified.lists.lost
     );
-    settled?;
+    settled.and(compared)?;
     if ledger.refused_logins > 0 {
         let refusals = format!("{} connections failed with an error of class 28", ledger.refused_logins);
         claim(!fault.has(Property::PlannedChange), || refusals.clone())?;

@@ -28,6 +28,7 @@ pub mod probes;
 pub mod random;
 pub mod realistic;
 pub mod regions;
+pub mod replicas;
 pub mod requests;
 pub mod rest;
 pub mod rough;

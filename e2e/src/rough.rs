@@ -1,5 +1,5 @@
 //! The rough workload: what real applications leave open, and what makes PostgreSQL's start, stop or promotion unusual. Each session does
-//! its work once and then waits, so the workload takes almost no processor time.
+//! its work once and then waits, or reads one small table, so the workload takes almost no processor time.
 
 use std::process::Stdio;
 
@@ -20,6 +20,8 @@ use crate::{
 const SCHEMA: &str = "DROP SCHEMA IF EXISTS rough CASCADE; CREATE SCHEMA rough; \
     CREATE TABLE rough.uncommitted (id int); CREATE TABLE rough.prepared (id int); \
     CREATE TABLE rough.altered AS SELECT 1 AS id; CREATE TABLE rough.shared AS SELECT 1 AS id; \
+    CREATE TABLE rough.batches (id int PRIMARY KEY); INSERT INTO rough.batches SELECT generate_series(0, 1999); \
+    CREATE TABLE rough.dropped_0 (); CREATE TABLE rough.dropped_1 (); \
     CREATE UNLOGGED TABLE rough.unlogged (id serial PRIMARY KEY); INSERT INTO rough.unlogged DEFAULT VALUES";
 
 /// A replica that restarts is not ready while the savepoints are open. Some faults wait for that replica, so the transactions end by themselves.
@@ -45,12 +47,23 @@ const PREPARE: &str = "BEGIN; LOCK rough.prepared; INSERT INTO rough.prepared VA
 /// The snapshot of this report conflicts with the replay as soon as the primary removes old rows.
 const REPORT: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM rough.shared;";
 
+/// Two batches delete rows before a checkpoint, and commit after so many seconds, which is during most faults.
+const BATCH_SECONDS: [u32; 2] = [3, 10];
+
+/// This reader stores in the replica's pages that a batch has committed. A rewind must not keep that if the commit is discarded.
+const READER: &str = "SELECT count(*) FROM rough.batches \\watch 0.5\n";
+
 const END_SESSIONS: &str =
     "SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE application_name = 'rough'";
 
 /// The numbers of uncommitted rows, of uncommitted tables, of rows whose deletion was not committed, and of prepared rows.
 const OUTCOME: &str = "INSERT INTO rough.unlogged DEFAULT VALUES; SELECT (SELECT count(*) FROM rough.uncommitted), \
     num_nonnulls(to_regclass('rough.created')), (SELECT count(*) FROM rough.altered), (SELECT count(*) FROM rough.prepared)";
+
+/// A workload whose sessions and transactions have ended.
+pub struct EndedWorkload {
+    has_prepared: bool,
+}
 
 /// The open sessions of the workload.
 pub struct RoughWorkload {
@@ -59,7 +72,7 @@ pub struct RoughWorkload {
 }
 
 impl RoughWorkload {
-    /// Opens the sessions. Afterwards each instance has a checkpoint that lies within their transactions.
+    /// Opens the sessions. Afterwards each instance has a checkpoint that lies within their transactions, and the replicas' restartpoints lag.
     /// `has_prepared` adds a prepared transaction, which needs `max_prepared_transactions`.
     ///
     /// # Errors
@@ -86,14 +99,26 @@ impl RoughWorkload {
         if let Some(replica) = replicas.first() {
             sessions.push(open_session(namespace, replica, REPORT, "SELECT pg_sleep(120);\n").await?);
         }
+        sessions
+            .extend(try_join_all(replicas.iter().map(|replica| open_session(namespace, replica, "", READER))).await?);
+        sessions
+            .extend(try_join_all((0..BATCH_SECONDS.len()).map(|batch| open_batch(namespace, primary, batch))).await?);
         Ok(Self { sessions, has_prepared })
     }
 
-    /// Ends the sessions. Nothing that they left uncommitted may be there, and the prepared transaction must have survived.
+    /// Ends the workload, and checks what it has left.
     ///
     /// # Errors
-    /// The data is not so, or the cluster did not become ready.
+    /// Those of [`Self::end`] and [`EndedWorkload::check`].
     pub async fn finish(self, cluster: &Cluster) -> Result<()> {
+        self.end(cluster).await?.check(cluster).await
+    }
+
+    /// Ends the sessions, and commits the prepared transaction. It reads no table, so the replicas can be read first.
+    ///
+    /// # Errors
+    /// The prepared transaction is gone, or the cluster did not become ready.
+    pub async fn end(self, cluster: &Cluster) -> Result<EndedWorkload> {
         let namespace = &cluster.namespace;
         drop(self.sessions);
         until("the rough sessions on the primary to end", TIMEOUT, async || {
@@ -105,17 +130,33 @@ impl RoughWorkload {
         for member in cluster.wait_ready(cluster.object().await?.spec.instances).await?.members {
             quick_psql(namespace, &member.pod, "app", END_SESSIONS).await?;
         }
-        let primary = cluster.primary().await?;
         if self.has_prepared {
-            quick_psql(namespace, &primary, "app", "COMMIT PREPARED 'rough'").await?;
+            quick_psql(namespace, &cluster.primary().await?, "app", "COMMIT PREPARED 'rough'").await?;
         }
-        let found = quick_psql(namespace, &primary, "app", OUTCOME).await?;
+        Ok(EndedWorkload { has_prepared: self.has_prepared })
+    }
+}
+
+impl EndedWorkload {
+    /// Nothing that the sessions left uncommitted may be there, and the prepared transaction must have survived.
+    ///
+    /// # Errors
+    /// The data is not so.
+    pub async fn check(self, cluster: &Cluster) -> Result<()> {
+        let found = quick_psql(&cluster.namespace, &cluster.primary().await?, "app", OUTCOME).await?;
         let expected = format!("0|0|1|{}", u8::from(self.has_prepared));
         if found != expected {
             return Err(format!("the rough workload has left {found} instead of {expected}: {OUTCOME}").into());
         }
         Ok(())
     }
+}
+
+/// The commit also drops a table. A replica stores no hint about a commit until something like that makes it flush its position.
+async fn open_batch(namespace: &str, primary: &str, batch: usize) -> Result<Child> {
+    let begin = format!("BEGIN; DELETE FROM rough.batches WHERE id / 1000 = {batch}; CHECKPOINT;");
+    let commit = format!("SELECT pg_sleep({}); DROP TABLE rough.dropped_{batch}; COMMIT;\n", BATCH_SECONDS[batch]);
+    open_session(namespace, primary, &begin, &commit).await
 }
 
 /// Waits until `statements` have run, and then sends `unfinished`. The session stays open because psql waits for more input.

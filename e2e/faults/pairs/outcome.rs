@@ -7,6 +7,7 @@ use pgherd_e2e::{
     cluster::TIMEOUT,
     ledger::Verification,
     postgres::psql,
+    replicas::compare_replicas,
     rest::wait_rest,
     wait::{Polled, until},
 };
@@ -27,6 +28,8 @@ impl Trial {
         let mut ends =
             until("the cluster to settle", TIMEOUT, async || self.check_settled().await.map(Polled::Done)).await?;
         self.writer.wait_progress(5).await?;
+        self.writer.pause_and_settle().await?;
+        compare_replicas(&self.cluster, &[]).await?;
         let found = self.writer.verify().await?;
         check_rows(&found, self.restored_at_row.get().map(|last| (self.point.row, last)))?;
         let is_restored = phase_of(&self.cluster.status().await?, Change::Restore).0 == "Completed";
@@ -149,7 +152,6 @@ impl Trial {
 
     /// All instances have the same rows: those that the writer sees, unless it went back to the source of a migration.
     async fn wait_replicas(&self) -> Result<()> {
-        self.writer.set_paused(true).await?;
         until(&format!("all instances of {NAME} to have the same rows"), TIMEOUT, async || {
             let mut counts = Vec::new();
             if phase_of(&self.cluster.status().await?, Change::Migration).0 != "Cancelled" {

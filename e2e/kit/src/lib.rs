@@ -15,6 +15,7 @@ mod ports;
 pub mod postgres;
 pub mod proxy;
 pub mod realistic;
+pub mod rows;
 pub mod s3;
 pub mod seaweedfs;
 pub mod server;
