@@ -12,6 +12,7 @@
 //! | which tables were dropped, and where must a recovery stop to have them? | [`losses`] |
 //! | what do a source and its standbys tell each other? | [`notes`] |
 //! | which commits does the present history lack? | [`lost`] |
+//! | which commits would a rewind discard? | [`rewind`] |
 //! | how are the files of pg_dump kept? | [`dumps`] |
 //! | what is deleted? | [`prune`] |
 //! | how does a second store get all of it? | [`mirror`] |
@@ -41,6 +42,7 @@ pub mod prune;
 pub mod recovery_plan;
 pub mod replication;
 pub mod restore;
+pub mod rewind;
 pub mod store;
 pub mod survey;
 pub mod wal;

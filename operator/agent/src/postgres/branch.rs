@@ -4,11 +4,11 @@
 
 use pgherd_backup::{
     headers::record::RECORD_BYTES,
-    wal::{PAGE_BYTES, segment_name},
+    wal::{PAGE_BYTES, WalEnd, segment_name},
 };
 use pgherd_core::postgres::{
     lsn::Lsn,
-    timeline::{Relation, TimelineHistory, TimelineId},
+    timeline::{HistoryEntry, Relation, TimelineHistory, TimelineId},
 };
 
 use crate::postgres::{
@@ -20,6 +20,8 @@ use crate::postgres::{
 const PAGE: u64 = PAGE_BYTES as u64;
 /// Bytes of a record's header; its CRC covers the whole record.
 const RECORD_HEADER: u64 = RECORD_BYTES as u64;
+/// A search for the first record beyond a switch reads so many pages.
+const PAGES_BEYOND: u64 = 8;
 
 /// The end of a data directory's WAL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -98,6 +100,20 @@ pub async fn compare_bytes(
         }
     }
     Ok(None)
+}
+
+/// Whether pg_wal has a record of a timeline beyond the position at which the primary has `left` that timeline. A long record counts even
+/// if it is not complete.
+#[must_use]
+pub fn has_wal_beyond(postgres: &dyn Postgres, left: &HistoryEntry, segment_bytes: u64) -> bool {
+    let (mut end, mut is_long) = (WalEnd::at(left.switch_lsn, segment_bytes), false);
+    let outcome = end.advance(|at| {
+        is_long = at.bytes_since(left.switch_lsn) >= PAGES_BEYOND * PAGE;
+        let name = segment_name(left.timeline, at, segment_bytes);
+        let page = postgres.read_wal(&name, at.0 % segment_bytes.max(1), PAGE).filter(|_| !is_long);
+        Ok(page.and_then(|page| page.try_into().ok()))
+    });
+    outcome.is_err() || is_long || end.lsn > left.switch_lsn
 }
 
 /// A segment in which a timeline was left exists under both numbers; the newer one holds the older one's bytes up to the

@@ -30,6 +30,7 @@ pub mod replay_end;
 pub mod retire;
 pub(crate) mod room;
 pub mod seal;
+mod stale_hints;
 pub mod standby;
 pub mod stop;
 pub(crate) mod subscriptions;

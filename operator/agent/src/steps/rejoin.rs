@@ -1,7 +1,7 @@
 //! A data directory that may have a branch of its own comes back. Where all of its WAL is on the primary's history it just
-//! follows. Otherwise what it holds beyond the fork is kept and reported, then discarded by pg_rewind, and if that can't work,
-//! the data directory is moved aside and built anew. Clients are refused meanwhile, so none of them sees that tail. A data directory
-//! whose commits could be saved nowhere is never rewound.
+//! follows. Otherwise what it holds beyond the fork is kept and reported, then discarded by pg_rewind, and if that can't work
+//! or could leave wrong rows, the data directory is moved aside and built anew. Clients are refused meanwhile, so none of them sees that
+//! tail. A data directory whose commits could be saved nowhere is never rewound.
 
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ use super::{
     destroyed_wal, follow,
     replace::move_aside,
     replay_end::await_replay_end,
+    stale_hints,
     upstream::{locate, meet},
 };
 use crate::{
@@ -135,7 +136,12 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
         (Ok(_), Some(why)) => return rebuild(agent, why).await,
         (Err(why), _) => return rebuild(agent, format!("its old data directory stays, because {why}")).await,
     };
+    // The slot keeps the primary's WAL while the own WAL is read.
     session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
+    show_progress(agent, format!("reading its WAL since the last checkpoint before {fork}"));
+    if let Some(risk) = stale_hints::observe_risk(agent, &local, &own, &theirs, fork).await? {
+        return rebuild(agent, format!("a rewind could leave wrong rows, because {risk}")).await;
+    }
     // pg_rewind reads the source's control file, which a checkpoint brings up to date.
     session.checkpoint().await?;
     rewind_or_copy(agent, &upstream, &theirs, &local, commits).await

@@ -14,6 +14,7 @@ use super::data_dir::read_local;
 use crate::{
     base::layout::slot_name,
     postgres::{
+        branch::has_wal_beyond,
         interface::UpstreamSession,
         upstream::{Upstream, UpstreamState},
     },
@@ -79,22 +80,26 @@ async fn await_primary(
     Ok((session, state))
 }
 
-/// What this data directory holds: from the running server if it answers, else from pg_control. What was received and
+/// What this data directory holds: from the running server if it answers, else from its files. What was received and
 /// can't be replayed is the beginning of a record, which the next primary overwrites.
-async fn observe_own(agent: &Agent) -> Result<(TimelineHistory, Lsn), StepError> {
+async fn observe_own(agent: &Agent, theirs: &TimelineHistory) -> Result<(TimelineHistory, Lsn), StepError> {
     if let Some(sample) = agent.server.sample().filter(|sample| sample.in_recovery)
         && let Some(history) = status::observe_history(&agent.layout, &sample)
     {
         return Ok((history, sample.replayed));
     }
     let control = agent.server.postgres.control().await?;
-    Ok((wal_dir::observe_history(&agent.layout.pgdata, control.timeline), control.lsn))
+    // A replica may have replayed more than pg_control says, and its pages may have hints about that. The rejoin finds out.
+    let left = theirs.ancestors.iter().find(|entry| entry.timeline == control.timeline);
+    let passed = left.filter(|left| has_wal_beyond(agent.server.postgres.as_ref(), left, control.segment_bytes));
+    let lsn = passed.map_or(control.lsn, |left| control.lsn.max(Lsn(left.switch_lsn.0 + 1)));
+    Ok((wal_dir::observe_history(&agent.layout.pgdata, control.timeline), lsn))
 }
 
 /// The last check before following: false, and remembered, when the branches part. A standby ahead of the primary's switch point would wait for
 /// ever.
 pub async fn may_follow(agent: &Agent, register: &Register, theirs: &UpstreamState) -> Result<bool, StepError> {
-    let (mine, lsn) = observe_own(agent).await?;
+    let (mine, lsn) = observe_own(agent, &theirs.history).await?;
     let diverged = wal_dir::is_diverged(&mine, lsn, &theirs.history)
         || may_be_namesake(read_local(&agent.layout)?.term, register.term, mine.timeline, theirs.history.timeline);
     if diverged {

@@ -1,6 +1,8 @@
 //! A former primary that wrote what nobody else has: its tail is kept and reported, and a rewind that is cut off leads to a
 //! new copy.
 
+mod hints;
+
 use crate::support::{
     Cluster, Instance,
     programs::ran_with_rewind,

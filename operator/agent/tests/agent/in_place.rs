@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use nix::sys::signal::{Signal, kill};
 use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, postgres::stray};
 use pgherd_core::{
-    agent_api::{Bootstrap, InstanceConfig, Phase, RecoveryTarget, WalJudge},
+    agent_api::{Bootstrap, DataSource, InstanceConfig, Phase, RecoveryTarget, SourceReport, WalJudge},
     backup::record::BackupLocation,
     cluster::{
         register::{Register, VoterSet},
@@ -23,6 +23,7 @@ use crate::{
         Cluster, Instance,
         archive::CLIENT,
         restoring::{has_ended, operate, request},
+        rough::{allow_hints, assert_same_rows, wait_replayed},
         takeover::{bring_up, first_register, has_aside, session, streams, wait_for, wait_write},
     },
 };
@@ -83,6 +84,43 @@ async fn flip_a_bit(minio: &Server, instance: &Instance) {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     store.put(&key, bytes.into()).await.unwrap();
+}
+
+/// A client sees on the replica that all rows are deleted, and a restore brings them back. `before` runs in the deleting session before the
+/// last checkpoint, of which the replica makes no restartpoint, and `after` runs after the restore's target. Returns the replica's source.
+async fn undo_a_deletion(before: &str, after: &str) -> SourceReport {
+    let (cluster, _minio, mut all) = start(2).await;
+    let (replica, primary) = (all.pop().unwrap(), all.pop().unwrap());
+    let rows = "CREATE TABLE public.rows WITH (autovacuum_enabled = off) AS SELECT generate_series(1, 10000) AS id";
+    wait_write(&primary, rows).await;
+    let batch = session(&primary, "app").await;
+    batch.execute(before).await.unwrap();
+    wait_write(&primary, "CHECKPOINT").await;
+    let undo = request("undo", mark(&primary, "target").await);
+    batch.execute(after).await.unwrap();
+    allow_hints(&batch).await;
+    wait_replayed(&replica, &primary).await;
+    assert_eq!(replica.count_rows().await, 0);
+
+    restore(&cluster, &primary, &undo).await;
+    assert_same_rows(&[&replica], &primary).await;
+    assert_eq!(replica.count_rows().await, 10_000);
+    let source = replica.agent.board.status().source.unwrap();
+    replica.terminate().await;
+    primary.terminate().await;
+    source
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_gets_a_new_copy_if_a_restore_discards_the_commit_of_a_long_transaction() {
+    let source = undo_a_deletion("BEGIN; DELETE FROM public.rows", "COMMIT").await;
+    assert!(source.reason.contains("began before the last shared checkpoint"), "{source:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_is_rewound_if_a_restore_discards_only_transactions_after_the_last_checkpoint() {
+    let source = undo_a_deletion("SELECT", "DELETE FROM public.rows").await;
+    assert_eq!(source.source, DataSource::Rewind, "{source:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,12 +14,12 @@ use crate::{
 
 /// A commit or a rollback.
 #[derive(Debug, Default)]
-pub(super) struct Ending {
+pub(crate) struct Ending {
     /// Where this record begins, and where the record before it begins.
     pub(super) begin: Lsn,
     pub(super) previous: Lsn,
     /// The transaction that ends. `COMMIT PREPARED` names another one than its own.
-    pub(super) transaction: u32,
+    pub(crate) transaction: u32,
     /// Its subtransactions, without those that were rolled back before.
     pub(super) subtransactions: Vec<u32>,
     pub(super) deleted_files: BTreeSet<RelationFile>,
@@ -29,7 +29,7 @@ pub(super) struct Ending {
 }
 
 impl Ending {
-    pub(super) fn parse(record: &WholeRecord<'_>, layout: &VersionLayout) -> Option<Self> {
+    pub(crate) fn parse(record: &WholeRecord<'_>, layout: &VersionLayout) -> Option<Self> {
         let mut cursor = Cursor(record.main_data);
         let _time = cursor.u64()?;
         let flags = if record.header.info & HAS_FLAGS == 0 { 0 } else { cursor.u32()? };

@@ -24,6 +24,7 @@ use jiff::Timestamp;
 use pgherd_core::postgres::lsn::Lsn;
 use serde::Serialize;
 
+pub(crate) use self::commit::Ending;
 pub use self::{
     archive::{Gap, GapCause, LossError, LossList, LossQuestion, list_losses},
     places::Place,

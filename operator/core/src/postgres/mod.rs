@@ -24,6 +24,7 @@ pub mod page;
 pub mod parameters;
 pub mod processor;
 pub mod quote;
+pub mod rewind;
 pub mod roles;
 pub mod sandbox;
 pub mod segment;

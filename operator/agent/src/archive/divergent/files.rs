@@ -3,9 +3,12 @@
 use std::{fs, io, path::Path, time::Duration};
 
 use async_trait::async_trait;
-use pgherd_core::{backup::lost::LostBranch, postgres::lsn::Lsn};
+use pgherd_core::{
+    backup::lost::LostBranch,
+    postgres::{lsn::Lsn, rewind::DiscardedWal, version::VersionLayout},
+};
 
-use super::{lost_commits, segments::name_tail};
+use super::{discarded, lost_commits, segments::name_tail};
 use crate::{
     archive::{
         store_access::connect_own,
@@ -60,6 +63,16 @@ impl TailStorage for TailFiles {
         let own = OwnEnd { history: observe_history(directory, timeline), lsn, known_to: lsn, segment_bytes };
         let readable = readable.map_or(Lsn::ZERO, |(end, _)| end);
         Some(if whole.is_some() { FoundEnd::At(own) } else { FoundEnd::AtLeast { own, readable } })
+    }
+
+    async fn observe_discarded(
+        &self,
+        agent: &Agent,
+        own: &OwnEnd,
+        fork: Lsn,
+        layout: VersionLayout,
+    ) -> Option<DiscardedWal> {
+        Box::pin(discarded::observe(agent, own, fork, layout)).await
     }
 
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {

@@ -1,6 +1,7 @@
 //! The divergent tail: what an instance has beyond the served history. It is saved and reported before pg_rewind or a new copy discards
 //! it. The object store gets it, or else a folder on the volume. If neither has all of it, the data directory stays (I22).
 
+mod discarded;
 mod files;
 mod lost_commits;
 mod moved_directory;

@@ -7,7 +7,12 @@ use pgherd_core::{
     agent_api::DivergentTail,
     backup::lost::LostBranch,
     cluster::register::{MemberId, Term},
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
+    postgres::{
+        lsn::Lsn,
+        rewind::{DiscardedCommits, DiscardedWal},
+        timeline::TimelineHistory,
+        version::VersionLayout,
+    },
 };
 use serde::{Deserialize, Serialize};
 
@@ -82,6 +87,17 @@ pub trait TailStorage: Send + Sync {
     fn is_truncated(&self, directory: &Path) -> Result<bool, VolumeError>;
     /// None if neither the WAL nor `pg_control` of this data directory can be read.
     async fn observe_end(&self, directory: &Path) -> Option<FoundEnd>;
+    /// What a rewind of this instance's data directory to `fork` would discard. None if the last checkpoint before the fork is not found.
+    /// The default is for the simulation, which has no pages that could keep a hint.
+    async fn observe_discarded(
+        &self,
+        _agent: &Agent,
+        _own: &OwnEnd,
+        fork: Lsn,
+        _layout: VersionLayout,
+    ) -> Option<DiscardedWal> {
+        Some(DiscardedWal { checkpoint: fork, commits: DiscardedCommits::None })
+    }
     /// None only if it is proven that no client relies on a commit of the tail, or that a user has ordered their loss.
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch>;
     /// Uploads the segments that are still there to a prefix of their own.

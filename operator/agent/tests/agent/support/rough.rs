@@ -1,12 +1,13 @@
-//! What real applications and real machines do to an instance: long transactions, and power cuts.
+//! What real applications and real machines do to an instance: long transactions, readers on replicas, and power cuts.
 
 use std::time::Duration;
 
 use pgherd_agent::postgres::{process::StopMode, sql::Session};
+use pgherd_test_kit::rows::{ADD_UP, DATABASES, Rows, SUMS};
 
 use super::{
     Instance,
-    takeover::{session, wait_for, wait_write, written},
+    takeover::{TIMEOUT, session, streams, wait_for, wait_write, written},
 };
 
 /// Writes in 100 subtransactions. A standby that starts from a checkpoint after this admits no session until the transaction ends.
@@ -26,7 +27,49 @@ pub async fn begin_batch(primary: &Instance, replicas: &[&Instance], statements:
     batch
 }
 
+/// Makes the replicas of this primary flush their position. Until then they store no hint that a transaction has committed.
+pub async fn allow_hints(primary: &Session) {
+    primary.execute("CREATE TABLE public.dropped (); DROP TABLE public.dropped").await.unwrap();
+}
+
+/// Waits until the replica streams on the primary's timeline, and has replayed all that the primary has written.
+pub async fn wait_replayed(replica: &Instance, primary: &Instance) {
+    let end = written(primary).await;
+    wait_for(replica, "caught up", |status| {
+        let is_on_history = status.history.is_some() && status.history == primary.agent.board.status().history;
+        streams(status) && is_on_history && status.replayed_lsn >= end
+    })
+    .await;
+}
+
+/// Call this before anything else reads the primary's tables, because such a read can repair a replica.
+pub async fn assert_same_rows(replicas: &[&Instance], primary: &Instance) {
+    let mut found = Vec::new();
+    for replica in replicas {
+        wait_replayed(replica, primary).await;
+        found.push((replica.agent.board.status(), replica.read_rows().await));
+    }
+    let expected = primary.read_rows().await;
+    for (status, rows) in found {
+        if let Some(difference) = rows.compare(&expected) {
+            panic!("{} differs from its primary: {difference}; its source is {:?}", status.pod, status.source);
+        }
+    }
+}
+
 impl Instance {
+    /// Reads every table of every database.
+    pub async fn read_rows(&self) -> Rows {
+        let (layout, mut rows) = (&self.agent.layout, Rows::default());
+        for database in session(self, "postgres").await.query(DATABASES, &[]).await.unwrap() {
+            let open =
+                Session::connect(&layout.socket_dir, layout.postgres_port, database.get(0), TIMEOUT).await.unwrap();
+            open.execute(ADD_UP).await.unwrap();
+            rows.add(database.get(0), open.query(SUMS, &[]).await.unwrap()[0].get(0), &[]);
+        }
+        rows
+    }
+
     /// Ends the agent and PostgreSQL so that neither writes anything more.
     pub async fn lose_power(self) {
         self.task.abort();
