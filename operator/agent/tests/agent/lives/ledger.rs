@@ -6,11 +6,15 @@ use jiff::Timestamp;
 use pgherd_agent::{base::causes::describe_chain, postgres::sql::Session};
 
 use super::script::Change;
-use crate::support::{Instance, takeover::TIMEOUT};
+use crate::support::{Instance, rough::allow_hints, takeover::TIMEOUT};
+
+/// The rows of a long transaction. They fill some pages that nothing else changes.
+const BATCH_ROWS: i64 = 1000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Content {
     rows: Vec<i32>,
+    batch_rows: i64,
     has_table: bool,
     has_database: bool,
 }
@@ -79,6 +83,25 @@ impl Ledger {
         connect(primary, "postgres").await.execute(&statement).await.unwrap();
     }
 
+    /// Opens a long transaction. A checkpoint and another commit follow it, so that a restore can end between those and its commit.
+    pub(super) async fn begin_batch(&mut self, primary: &Instance) -> Session {
+        let batch = connect(primary, "postgres").await;
+        let begin = format!("BEGIN; INSERT INTO public.batches SELECT generate_series(1, {BATCH_ROWS}); CHECKPOINT");
+        batch.execute(&begin).await.unwrap();
+        self.change(primary, Change::Row).await;
+        batch
+    }
+
+    /// Returns the moment right before the commit.
+    pub(super) async fn commit_batch(&mut self, batch: Session) -> Timestamp {
+        let (mut content, began) = (self.at(Timestamp::MAX), Timestamp::now());
+        content.batch_rows += BATCH_ROWS;
+        self.entries.push(Entry { began, content, moment: Moment::Present });
+        allow_hints(&batch).await;
+        batch.execute("COMMIT").await.unwrap();
+        began - Duration::from_micros(1)
+    }
+
     /// For a time between transactions, or that of a commit.
     pub(super) fn at(&self, time: Timestamp) -> Content {
         self.entries.iter().rfind(|entry| entry.began <= time).map(|entry| entry.content.clone()).unwrap_or_default()
@@ -130,9 +153,10 @@ impl Content {
     pub(super) async fn read(instance: &Instance) -> Self {
         let session = connect(instance, "postgres").await;
         let query = "SELECT ARRAY(SELECT id FROM public.ledger ORDER BY id), to_regclass('public.extra') IS NOT NULL, \
-                     EXISTS (SELECT FROM pg_database WHERE datname = 'extra')";
+                     EXISTS (SELECT FROM pg_database WHERE datname = 'extra'), (SELECT count(*) FROM public.batches)";
         let row = session.query(query, &[]).await.unwrap().remove(0);
-        let content = Self { rows: row.get(0), has_table: row.get(1), has_database: row.get(2) };
+        let content =
+            Self { rows: row.get(0), has_table: row.get(1), has_database: row.get(2), batch_rows: row.get(3) };
         if content.has_table {
             assert_eq!(session.query("SELECT FROM public.extra WHERE x = 7", &[]).await.unwrap().len(), 1);
         }

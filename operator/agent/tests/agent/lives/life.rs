@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     ledger::{Content, Ledger, connect},
-    script::{Change, Mutant, Step, draw, draw_break},
+    script::{BatchEnd, Change, Mutant, Step, draw, draw_batches, draw_break},
     site::Site,
     stage::Stage,
 };
@@ -69,10 +69,12 @@ impl<'a> Life<'a> {
         let mut steps = draw(&mut rng);
         if mutant.is_none() {
             draw_break(seed, &mut steps);
+            draw_batches(seed, &mut steps);
         }
         for step in steps {
             println!("life {seed}: {step:?}");
             Box::pin(life.take(step)).await;
+            life.site.compare_replica().await;
         }
         Box::pin(life.restore_window(&mut rng)).await;
         life.site.stop().await;
@@ -91,12 +93,9 @@ impl<'a> Life<'a> {
             Step::Restart => self.site.restart().await,
             Step::RestoreInPlace(pick) => {
                 let moment = self.pick_moment(pick).await;
-                self.site
-                    .restore(RecoveryTarget::Time(moment.to_string()), self.name_timeline(), &self.mutate(moment))
-                    .await;
-                assert_eq!(Content::read(&self.site.primary).await, self.ledger.at(moment), "in place to {moment}");
-                self.ledger.go_back(moment);
+                self.restore_in_place(moment).await;
             }
+            Step::Batch(end) => self.run_batch(end).await,
             Step::Copy(pick) => {
                 let (moment, place) = (self.pick_moment(pick).await, self.open_place());
                 let copy = self
@@ -131,6 +130,29 @@ impl<'a> Life<'a> {
                 self.store.delete(key).await.unwrap();
                 self.heal().await;
             }
+        }
+    }
+
+    async fn restore_in_place(&mut self, moment: Timestamp) {
+        self.site.restore(RecoveryTarget::Time(moment.to_string()), self.name_timeline(), &self.mutate(moment)).await;
+        self.site.compare_replica().await;
+        assert_eq!(Content::read(&self.site.primary).await, self.ledger.at(moment), "in place to {moment}");
+        self.ledger.go_back(moment);
+    }
+
+    /// Only the replica is read, because a read on the primary would put the batch's pages into the WAL again.
+    async fn run_batch(&mut self, end: BatchEnd) {
+        self.site.replica().await;
+        let batch = self.ledger.begin_batch(&self.site.primary).await;
+        assert_eq!(Content::read(self.site.replica().await).await, self.ledger.at(Timestamp::MAX), "during a batch");
+        if end == BatchEnd::Switchover {
+            return self.site.switch_over().await;
+        }
+        let before = self.ledger.commit_batch(batch).await;
+        assert_eq!(Content::read(self.site.replica().await).await, self.ledger.at(Timestamp::MAX), "after a batch");
+        if end == BatchEnd::Undo {
+            self.observe_window().await;
+            self.restore_in_place(before).await;
         }
     }
 

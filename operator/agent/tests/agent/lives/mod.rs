@@ -1,5 +1,5 @@
 //! Lives of an archive, drawn from a seed and lived by real agents, PostgreSQL and MinIO. What the status shows in the end must restore
-//! to what the ledger says. A seed fixes the steps, not their timing.
+//! to what the ledger says, and after each step a replica must have its primary's rows. A seed fixes the steps, not their timing.
 //!
 //! `PGHERD_LIVES` and `PGHERD_FIRST` choose the seeds. `PGHERD_MUTANT` names a mutant to search seeds for.
 

@@ -31,6 +31,18 @@ pub(super) enum Step {
         of_object: bool,
         is_last: bool,
     },
+    /// A transaction stays open across a checkpoint and another commit, and a client reads the replica before and after its end.
+    Batch(BatchEnd),
+}
+
+/// What becomes of a long transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum BatchEnd {
+    Commit,
+    /// It commits, and a restore in place goes back to the moment before that.
+    Undo,
+    /// A switchover rolls it back.
+    Switchover,
 }
 
 /// One transaction.
@@ -90,5 +102,14 @@ pub(super) fn draw_break(seed: u64, steps: &mut Vec<Step>) {
     let mut rng = Rng::with_seed(!seed);
     if seed.is_multiple_of(2) {
         steps.insert(rng.usize(..=steps.len()), Step::Break { of_object: rng.bool(), is_last: rng.bool() });
+    }
+}
+
+/// Adds one or two long transactions. They too have their own random numbers.
+pub(super) fn draw_batches(seed: u64, steps: &mut Vec<Step>) {
+    let mut rng = Rng::with_seed(seed.rotate_left(32));
+    for _ in 0..rng.u32(1..=2) {
+        let end = rng.choice([BatchEnd::Commit, BatchEnd::Undo, BatchEnd::Undo, BatchEnd::Switchover]).unwrap();
+        steps.insert(rng.usize(..=steps.len()), Step::Batch(end));
     }
 }

@@ -25,6 +25,7 @@ use crate::{
     support::{
         Cluster, Instance,
         restoring::{operate, request},
+        rough::assert_same_rows,
         takeover::{claim, first_register, seal_all, streams, wait_for, wait_released, wake, written},
     },
     wal_breaks::await_failure,
@@ -146,6 +147,13 @@ impl Site {
         replica
     }
 
+    /// Reads the replica, if there is one, and then the primary.
+    pub(super) async fn compare_replica(&self) {
+        if let Some(replica) = &self.replica {
+            assert_same_rows(&[replica], &self.primary).await;
+        }
+    }
+
     pub(super) async fn switch_over(&mut self) {
         self.replica().await;
         let (next, register) = (self.replica.take().unwrap(), &self.cluster.register);
@@ -167,9 +175,9 @@ impl Site {
         self.await_primary().await;
     }
 
-    /// Restores in place. Without a timeline, the product chooses one.
+    /// Restores in place. Without a timeline, the product chooses one. A replica stays, and has to rejoin.
     pub(super) async fn restore(&mut self, target: RecoveryTarget, timeline: Option<TimelineId>, mutation: &str) {
-        self.remove_replica().await;
+        self.await_replicas_uploads().await;
         fs::write(self.cluster.root.path().join(MUTANT_FILE), mutation).unwrap();
         let mut request = request(&format!("in-term-{}", self.cluster.register.view().register.term), target);
         request.question.timeline = timeline;

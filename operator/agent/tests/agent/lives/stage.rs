@@ -34,6 +34,7 @@ const TEMPLATE: &str = r#"set -e
 "$PGHERD_PG_BIN/initdb" -D "$0" -U postgres -k -N --wal-segsize=1 --locale=C -E UTF8 -A peer
 "$PGHERD_PG_BIN/postgres" --single -D "$0" -c exit_on_error=on postgres <<END
 CREATE TABLE public.ledger (id int)
+CREATE TABLE public.batches (id int)
 ALTER DATABASE template1 IS_TEMPLATE false
 ALTER DATABASE template1 RENAME TO app
 END
