@@ -59,6 +59,8 @@ expect Degraded PostgresCluster Ready=False:ScriptFailed
 expect Degraded PostgresCluster Ready=True:Ready ChangesProceed=False:RestoreRefused
 expect Degraded PostgresCluster Ready=True:Ready InstancesCurrent=False:VolumeExpansionRefused
 expect Degraded PostgresCluster Ready=True:Ready BackupHealthy=True:EarlierDatabase
+expect Degraded PostgresCluster Ready=False:BackupsFound Stalled=True:BackupsFound
+expect Progressing PostgresCluster Ready=False:WaitingForStore Stalled=False:NotStalled
 expect Degraded PostgresCluster Ready=True:ArchiveRefused Archiving=False:ArchiveRefused
 expect Degraded Backup Ready=False:SourceLost Stalled=True:SourceLost
 

@@ -70,9 +70,11 @@ impl Archive {
 }
 
 /// `spec.backup`. No simulated pod has the file of this CA, so an agent that turns to the store fails before it opens a connection.
+/// So a new cluster must not ask that store before it starts. No Jobs run here, so it gets no schedule either.
 pub(crate) fn backup_spec() -> Value {
     json!({"objectStore": {"endpoint": "https://store.invalid", "bucket": "backups",
-        "credentialsSecretRef": {"name": "store"}, "caSecretRef": {"name": "store-ca"}}})
+        "credentialsSecretRef": {"name": "store"}, "caSecretRef": {"name": "store-ca"}},
+        "restoreOnCreate": "Never", "automatic": false})
 }
 
 /// The archiver of a container's PostgreSQL, and the agent's uploads of what it has kept.

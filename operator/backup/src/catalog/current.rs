@@ -8,7 +8,7 @@ use pgherd_core::backup::{
     resume::CurrentDatabase,
 };
 
-use super::resolve::list_systems;
+use super::{CatalogError, ReadableBackups, list_readable, resolve::list_systems};
 use crate::{
     layout::{Deleter, ObjectKind},
     notes::{NoteError, read, render},
@@ -42,6 +42,18 @@ impl ClusterFolder {
     /// The system identifiers of its databases.
     pub async fn list_systems(&self) -> Result<BTreeSet<String>, StoreError> {
         Ok(list_systems(&self.store, &self.location.root()).await?.into_iter().collect())
+    }
+
+    /// The newest of its databases that has a backup, with its system identifier. A backup whose record can't be read counts too.
+    pub async fn find_backups(&self) -> Result<Option<(String, ReadableBackups)>, CatalogError> {
+        // An identifier begins with the time of its initdb.
+        for system_id in self.list_systems().await?.into_iter().rev() {
+            let found = list_readable(&self.store, &self.locate(&system_id)).await?;
+            if !found.backups.is_empty() || !found.unreadable.is_empty() {
+                return Ok(Some((system_id, found)));
+            }
+        }
+        Ok(None)
     }
 
     pub async fn read_current(&self) -> Result<Option<CurrentDatabase>, NoteError> {

@@ -10,6 +10,8 @@ const CAUSES: &[Reason] = &[
     Reason::DataLost,
     Reason::DataUnusable,
     Reason::RegisterLost,
+    Reason::BackupsFound,
+    Reason::WaitingForStore,
     Reason::ArchiveInUse,
     Reason::RestoreInDoubt,
     Reason::RestoreOnCreateBlocked,

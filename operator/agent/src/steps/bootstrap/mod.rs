@@ -1,6 +1,7 @@
 //! The data directory that a term begins with: by initdb, by a backup that is recovered to its target, or by an archive of another server's. Runs
 //! only while the register says that this pod has to make one, and proves that by a compare-and-swap before it touches the volume.
 
+mod empty_start;
 mod import;
 mod outcome;
 mod plan;
@@ -123,6 +124,7 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
 
 /// An empty cluster.
 async fn begin_empty(agent: &Agent) -> Result<SourceReport, StepError> {
+    Box::pin(empty_start::validate_empty_start(agent)).await?;
     agent.board.set_phase(Phase::Initializing, "initdb");
     let options = agent.config().initdb.clone();
     agent.server.postgres.initdb(&options).await.map_err(|error| explain(error, &options))?;

@@ -101,7 +101,8 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let roles = roles_current(input);
     let scripts = scripts_current(input);
     let pooler = pooler_available(input);
-    let parts = Parts { stalled: stalled.as_ref(), blocked: &blocked, primary: &primary, replicas: &replicas };
+    let cause = stalled.clone().or_else(|| empty_start::find_refusal(input));
+    let parts = Parts { stalled: cause.as_ref(), blocked: &blocked, primary: &primary, replicas: &replicas };
     let is_standby = input.standby_phase().is_some();
     let is_following = is_standby && input.cluster.instances > 0;
     let unready = match input.cluster.instances {
