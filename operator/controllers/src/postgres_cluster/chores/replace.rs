@@ -1,6 +1,7 @@
 //! Pods that can't run and that only a new pod helps. One kind never ran, because of a template that has been corrected since: a changed
 //! template leaves all pods alone. Another kind lacks the memory to start: files in /dev/shm count as memory and last as long as the pod.
-//! A third kind has a file system that takes no writes until it is mounted again.
+//! A third kind has a file system that takes no writes until it is mounted again. A fourth kind belongs to a cluster that can't make its
+//! first database, and lacks the Secrets that a corrected spec names.
 
 pub(super) mod accounts;
 
@@ -12,7 +13,7 @@ use kube::{
     ResourceExt,
     api::{DeleteParams, Preconditions},
 };
-use pgherd_core::agent_api::{SlowPart, VolumeFault};
+use pgherd_core::agent_api::{InstanceStatus, Phase, SlowPart, VolumeFault};
 use pgherd_crds::v1alpha1::postgres_cluster::UpdateStrategy;
 
 use super::{Chore, ChoreInput};
@@ -21,7 +22,10 @@ use crate::{
     postgres_cluster::{
         apply::Applied,
         guard::Guard,
-        observe::{Observed, ObservedPod, observe_pod},
+        observe::{
+            Observed, ObservedPod, observe_pod,
+            outdated::{Outdated, find_outdated},
+        },
         validate::ValidatedCluster,
     },
     telemetry::error_chain,
@@ -66,6 +70,9 @@ impl Chore for ReplacePods {
                 (Some(why), _) => {
                     format!("{name} never ran and is created again from the present template; it could not run: {why}")
                 }
+                _ if seen.is_some_and(|seen| lacks_corrected_spec(cluster, observed, seen)) => {
+                    format!("{name} has no data and is created again from the present template")
+                }
                 _ if is_full => {
                     format!("{name} runs out of memory at each start and is created again, with an empty /dev/shm")
                 }
@@ -108,6 +115,22 @@ fn needs_empty_memory(
     let hangs = has_crashed && pod.restarted_for_memory && silent_ms >= Some(RESTART_MS);
     (pod.starts_out_of_memory || hangs)
         && pod.answer.is_none()
+        && !pod.terminating
+        && !is_held_back(cluster, observed, pod)
+}
+
+/// The cluster can't make its first database, and this pod without data is from an earlier template. No rollout would replace it, because
+/// the Secrets of a recovery start none, and a rollout waits for a primary.
+fn lacks_corrected_spec(cluster: &ValidatedCluster, observed: &Observed, pod: &ObservedPod) -> bool {
+    let is_stuck = |status: &InstanceStatus| {
+        status.phase == Phase::Failed || status.resume.as_ref().is_some_and(|resume| resume.refusal.is_some())
+    };
+    let is_vacant = |status: &InstanceStatus| status.member.is_none() && status.volume_content().is_vacant();
+    cluster.status.system_id.is_none()
+        && observed.register().is_some_and(|register| register.system_id.is_none())
+        && observed.holder_pod().and_then(ObservedPod::status).is_some_and(|it| is_vacant(it) && is_stuck(it))
+        && pod.status().is_some_and(is_vacant)
+        && find_outdated(observed, pod, None) == Some(Outdated::Template)
         && !pod.terminating
         && !is_held_back(cluster, observed, pod)
 }
@@ -158,7 +181,7 @@ mod tests {
     use crate::postgres_cluster::{
         observe::{
             pod::Crash,
-            testing::{at, settled},
+            testing::{at, empty_agent, settled},
         },
         test_support::{MINIMAL, validated},
     };
@@ -192,6 +215,25 @@ mod tests {
             status.slowness = Some(Slowness { silent_ms, ..Slowness::recovered(SlowPart::Disk) });
             assert_eq!(find_unwritable(&validated(MINIMAL), &seen, &seen.pods[0]).is_some(), expected, "{fault:?}");
             assert_eq!(works(&seen.pods[0]), fault.is_none(), "a second pod would not help");
+        }
+    }
+
+    #[test]
+    fn an_empty_pod_gets_a_corrected_template_only_while_the_first_database_is_stuck() {
+        for (phase, revision, system_id, expected) in [
+            (Phase::Failed, "r1", None, [true, true, false]),
+            (Phase::Restoring, "r1", None, [false; 3]),
+            (Phase::Failed, "r2", None, [false; 3]),
+            (Phase::Failed, "r1", Some("7".to_owned()), [false; 3]),
+        ] {
+            let mut seen = settled(at(1), "1", 0);
+            seen.register.as_mut().unwrap().view.register.system_id = system_id;
+            seen.template.revision = Some("r2".to_owned());
+            seen.pods.iter_mut().for_each(|pod| pod.revision = Some(revision.to_owned()));
+            seen.pods[0].answer = Some(Box::new(InstanceStatus { phase, ..empty_agent(0) }));
+            seen.pods[1].answer = Some(Box::new(empty_agent(1)));
+            let replaced = [0, 1, 2].map(|at| lacks_corrected_spec(&validated(MINIMAL), &seen, &seen.pods[at]));
+            assert_eq!(replaced, expected, "{phase:?} {revision}");
         }
     }
 
