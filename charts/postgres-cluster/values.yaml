@@ -23,6 +23,6 @@ cluster:
   #     bucket: backups
   #     credentialsSecretRef: {name: minio}
 
-# Schedules by name; each becomes <cluster>-<name>. They need cluster.backup.
+# Schedules by name; each becomes <cluster>-<name>. They need cluster.backup, and replace its automatic schedule.
 schedules: {}
 #  nightly: {schedule: "0 3 * * *", timeZone: Europe/Berlin, retention: {keepFor: 30d}}

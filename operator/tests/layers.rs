@@ -75,6 +75,7 @@ fn each_folder_of_the_agent_imports_only_those_above_it_in_its_table() {
 #[test]
 fn the_shared_modules_and_the_controller_of_clusters_import_no_other_controller() {
     let others = [
+        "automatic_schedule",
         "backup",
         "backup_schedule",
         "maintenance",

@@ -1,6 +1,6 @@
 {{- /*
 What the operator may do where PostgresClusters are. It must itself hold what it grants: the Role of the instances
-(leases) and of the backup Jobs (backups, backups/status). It deletes nothing but old Backups, expired copies, PodMonitors, NetworkPolicies, budgets, pods that restart, and StatefulSets
+(leases) and of the backup Jobs (backups, backups/status). It deletes nothing but old Backups, automatic schedules, expired copies, PodMonitors, NetworkPolicies, budgets, pods that restart, and StatefulSets
 and claims that it replaces: what belongs to a cluster goes with it, by owner references. On OpenShift only those who may delete an object may change its owner references.
 */ -}}
 {{- define "pgherd.rules" -}}
@@ -9,9 +9,10 @@ and claims that it replaces: what belongs to a cluster goes with it, by owner re
 - apiGroups: [pgherd.dev]
   resources: [postgresclusters]
   verbs: [get, list, watch, patch, delete]
+# Create and delete: a cluster has an automatic schedule until it gets one of the user's.
 - apiGroups: [pgherd.dev]
   resources: [backupschedules]
-  verbs: [get, list, watch]
+  verbs: [get, list, watch, create, delete]
 - apiGroups: [pgherd.dev]
   resources: [backups]
   verbs: [get, list, watch, create, patch, delete]

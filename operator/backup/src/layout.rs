@@ -29,6 +29,7 @@ pub enum ObjectKind {
     Wal,
     DivergentWal,
     Makers,
+    AutomaticStart,
     Mirrored,
     MirrorProbe,
     TokenNote,
@@ -75,7 +76,7 @@ const GIB: u64 = 1 << 30;
 
 impl ObjectKind {
     /// A key is of the first kind whose path fits. An object of no kind is neither copied nor deleted.
-    const ALL: [Self; 24] = [
+    const ALL: [Self; 25] = [
         Self::CurrentDatabase,
         Self::KnockRefusal,
         Self::Knock,
@@ -93,6 +94,7 @@ impl ObjectKind {
         Self::Wal,
         Self::DivergentWal,
         Self::Makers,
+        Self::AutomaticStart,
         Self::Mirrored,
         Self::MirrorProbe,
         Self::TokenNote,
@@ -127,6 +129,7 @@ impl ObjectKind {
             Self::Wal             => (Database, "wal/*.zst",                MAX_WHOLE_BYTES, COPIED, &[Retention]),
             Self::DivergentWal    => (Database, "divergent/*",              MAX_WHOLE_BYTES, COPIED, &[]),
             Self::Makers          => (Database, "retention/_makers.json",   16 * MIB,        LOCAL,  &[]),
+            Self::AutomaticStart  => (Database, "retention/_automatic.json", KIB,            LOCAL,  &[]),
             Self::Mirrored        => (Database, "mirrored.json",            64 * KIB,        LOCAL,  &[]),
             Self::MirrorProbe     => (Database, "mirror-probe",             64 * KIB,        LOCAL,  &[Writer]),
             Self::TokenNote       => (Database, "notes/token-*.json",       256 * KIB,       LOCAL,  &[]),

@@ -5,6 +5,7 @@
 //! | [`postgres_cluster`] | A PostgresCluster: its pods, its primary and its status. The others build on it, and it imports none of them. |
 //! | [`backup`], [`missing_backup`] | A Backup with its Jobs, and the backup that a cluster still lacks. |
 //! | [`backup_schedule`], [`maintenance`] | A BackupSchedule, and the retention, test restores and dumps that it repeats. |
+//! | [`automatic_schedule`] | The BackupSchedule of a cluster that has none of the user's. |
 //! | [`mirror`] | The second store. |
 //! | [`roles`], [`scripts`], [`migration`] | What the spec asks for inside the databases. |
 //! | [`source_server`] | What is known of the running server that a standby follows, or has taken over from. |
@@ -21,6 +22,7 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "a name that says everything needs no comment; nobody else uses this crate")]
 
+pub mod automatic_schedule;
 pub mod backup;
 pub mod backup_schedule;
 pub mod clock;

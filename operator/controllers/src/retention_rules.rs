@@ -1,6 +1,6 @@
 //! Whose retention a Backup falls under, and what that retention keeps. Pure, and it imports no controller.
 
-use std::{cmp::Reverse, sync::Arc};
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -36,10 +36,31 @@ pub fn parse_retention(retention: Option<&Retention>, field: &str) -> Result<Opt
 #[must_use]
 pub fn find_maker(backup: &Backup) -> Maker {
     match backup.labels().get(keys::SCHEDULE) {
+        Some(name) if has_automatic_mark(backup.labels(), name, &backup.spec.cluster_ref.name) => {
+            Maker::Automatic { name: name.clone() }
+        }
         Some(name) => Maker::Schedule { name: name.clone() },
         None if is_extra(backup) => Maker::Operator,
         None => Maker::User,
     }
+}
+
+/// It is the schedule that pgherd gives a cluster without one.
+#[must_use]
+pub fn is_automatic(schedule: &BackupSchedule) -> bool {
+    has_automatic_mark(schedule.labels(), &schedule.name_any(), &schedule.spec.cluster_ref.name)
+}
+
+/// Both the label and the name must say so. A user's schedule may have that name, or may be a copy under another name.
+fn has_automatic_mark(labels: &BTreeMap<String, String>, schedule: &str, cluster: &str) -> bool {
+    labels.contains_key(keys::AUTOMATIC) && schedule == names::automatic_schedule(cluster)
+}
+
+/// The labels that make a Backup one of this schedule's.
+#[must_use]
+pub fn label_backup_of(schedule: &BackupSchedule) -> BTreeMap<String, String> {
+    let mark = is_automatic(schedule).then(|| (keys::AUTOMATIC.to_owned(), true.to_string()));
+    [(keys::SCHEDULE.to_owned(), schedule.name_any())].into_iter().chain(mark).collect()
 }
 
 /// It was made after a restore or an upgrade, or because the store held no good backup. Both the label and the name must say so: a user's
@@ -60,9 +81,10 @@ pub fn is_extra(backup: &Backup) -> bool {
 }
 
 /// The name of the schedule that deletes the backups which no schedule made: the one with the longest window, which may have no other backup to begin with.
+/// It is never the automatic schedule, because nobody has asked that one to delete anything.
 #[must_use]
 pub fn choose_heir(schedules: &[Arc<BackupSchedule>]) -> Option<String> {
-    let ranked = schedules.iter().filter_map(|schedule| {
+    let ranked = schedules.iter().filter(|schedule| !is_automatic(schedule)).filter_map(|schedule| {
         let policy = parse_policy(schedule.spec.retention.as_ref()).ok()??;
         Some((policy.keep_for, policy.keep_last, Reverse(schedule.name_any())))
     });
@@ -78,6 +100,7 @@ pub fn would_keep(backup: &Backup, all: &[Arc<Backup>], schedules: &[Arc<BackupS
     };
     let keeper = match find_maker(backup) {
         Maker::Schedule { name } => Some(name),
+        Maker::Automatic { name } => choose_heir(schedules).or(Some(name)),
         Maker::Operator => choose_heir(schedules),
         Maker::User | Maker::Unknown => None,
     };

@@ -152,6 +152,46 @@ async fn without_backup_objects_retention_deletes_only_what_the_store_proves_to_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_automatic_schedule_deletes_only_its_own_backups_and_wal_and_its_successor_inherits_them() {
+    let dir = workspace();
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
+    let store = minio.store().await;
+    let make = async |made_by| {
+        let options = BackupOptions { made_by, ..BackupOptions::new(server.connect(), minio.location()) };
+        let made = run_backup(options, watch::Sender::default(), CancellationToken::new()).await.unwrap();
+        let wal = archive(&server, &store, &made.location).await.pop().unwrap();
+        (made.record.id, made.location.wal_key(&wal), made.location)
+    };
+    let has = async |key: &str| store.head(key).await.unwrap().is_some();
+    // This WAL is from before the schedule, and no backup in the store needs it.
+    let (elsewhere, old_wal, location) = make(Maker::Unknown).await;
+    let objects = store.list(&location.backup_prefix(&elsewhere)).await.unwrap();
+    store.delete_all(&Vec::from_iter(objects.into_iter().map(|(key, _)| key))).await.unwrap();
+    let name = "c-automatic".to_owned();
+    let automatic = || Maker::Automatic { name: name.clone() };
+    let own = ScheduleConfig { name: name.clone(), is_automatic: true, ..ScheduleConfig::default() };
+    let run = PruneJobConfig { schedule: Some(own), ..config(&location, Some(1)) };
+
+    let (first, first_wal, _) = make(automatic()).await;
+    let (second, second_wal, _) = make(automatic()).await;
+    assert_eq!(prune(&run, Timestamp::now()).await.unwrap().deleted, [first]);
+    assert_eq!([has(&old_wal).await, has(&first_wal).await, has(&second_wal).await], [true, false, true]);
+    // The next run no longer sees the first backup, and still knows that the WAL after it is the schedule's own.
+    store.put(&first_wal, "left by a run that was killed".into()).await.unwrap();
+    prune(&run, Timestamp::now()).await.unwrap();
+    assert_eq!([has(&old_wal).await, has(&first_wal).await], [true, false]);
+
+    let (manual, extra) = (make(Maker::User).await.0, make(Maker::Operator).await.0);
+    let third = make(automatic()).await.0;
+    assert_eq!(prune(&run, Timestamp::now()).await.unwrap().deleted, [second]);
+
+    let nightly = make(schedule("nightly")).await.0;
+    let objects = [(Maker::User, &manual), (schedule("nightly"), &nightly)];
+    assert_eq!(run_nightly(&location, Timestamp::UNIX_EPOCH, &objects).await.deleted, [extra, third]);
+    assert!(!has(&old_wal).await, "a schedule of the user's deletes all WAL that no backup needs");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_job_waits_for_a_store_that_refuses_its_first_connections() {
     let dir = workspace();
     let minio = Server::start_plain(dir.path()).await;

@@ -24,7 +24,7 @@ pub(super) fn find_rare(
     };
     let beyond = list_deleted(backups);
     // No newer backups of the other makers may ever come, so their last ones would never expire.
-    let counts_separately = |maker: &&Maker| matches!(maker, Maker::Schedule { .. } | Maker::User);
+    let counts_separately = |maker: &&Maker| maker.schedule().is_some() || **maker == Maker::User;
     let mut rare = BTreeSet::new();
     for maker in makers.values().filter(counts_separately).collect::<BTreeSet<_>>() {
         let is_own = |id: &String| makers.get(id) == Some(maker);

@@ -4,6 +4,7 @@
 //! deletes nothing. What it plans is a list; what it deletes becomes invisible before the first of its data goes.
 
 mod apply;
+mod automatic;
 mod backup;
 mod listed;
 mod lost;
@@ -35,6 +36,7 @@ use crate::{
     wal::{Actor, OwnerError},
 };
 pub use apply::apply_prune;
+pub use automatic::{ArchivePosition, settle_automatic_start};
 pub(crate) use backup::put_unless_full;
 pub(crate) use listed::prune_listed;
 use lost::{BranchWal, Evidence, LastCopies};
@@ -63,6 +65,8 @@ pub struct PruneOptions {
     pub doomed: BTreeSet<String>,
     /// Backups that were found unusable: they do not count as good.
     pub damaged: BTreeSet<String>,
+    /// The WAL before this position stays, whether a backup needs it or not.
+    pub wal_kept_before: Option<ArchivePosition>,
     /// Now. Where the store says that it is not as late yet, that counts.
     pub now: Timestamp,
 }
@@ -79,6 +83,7 @@ pub struct PrunePlan {
     wal: WalPlan,
     /// It stays besides what `wal` keeps.
     branch_wal: Vec<BranchWal>,
+    wal_kept_before: Option<ArchivePosition>,
 }
 
 /// What went.
@@ -121,7 +126,7 @@ pub enum PruneError {
     /// Another cluster has taken over the archive, or that is not known.
     #[error(transparent)]
     Owner(#[from] OwnerError),
-    /// It is not known which backups users have handed to another schedule.
+    /// It is not known which backups or which WAL are a schedule's own.
     #[error(
         "{key} is damaged, so nothing was deleted. Delete that object, and the next run of retention writes it from the Backup objects"
     )]
@@ -210,7 +215,15 @@ async fn plan_with(
     let records = records.into_iter().map(|record| (record.id.clone(), record)).collect();
     lower_floor(&mut wal, &observe_unfinished(store, location, &records).await?);
     lower_floor(&mut wal, mirrored::observe_mirrored(store, location, time).await?.as_slice());
-    Ok(PrunePlan { backups, held, facts, records, wal, branch_wal: last_copies.wal })
+    Ok(PrunePlan {
+        backups,
+        held,
+        facts,
+        records,
+        wal,
+        branch_wal: last_copies.wal,
+        wal_kept_before: options.wal_kept_before,
+    })
 }
 
 /// What retention knows of these backups before it hears of pins and readers.

@@ -11,7 +11,7 @@ use pgherd_core::{
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
-use super::{PruneError, PrunePlan, backup::put_unless_full, lost::BranchWal, observe_unfinished};
+use super::{ArchivePosition, PruneError, PrunePlan, backup::put_unless_full, lost::BranchWal, observe_unfinished};
 use crate::{
     format::names::OWN_WAL_NAME,
     layout::Deleter,
@@ -51,6 +51,7 @@ struct Sieve {
     segment_bytes: u64,
     wal: WalPlan,
     branch_wal: Vec<BranchWal>,
+    kept_before: Option<ArchivePosition>,
 }
 
 impl Sieve {
@@ -63,6 +64,7 @@ impl Sieve {
             segment_bytes,
             wal: plan.wal.clone(),
             branch_wal: plan.branch_wal.clone(),
+            kept_before: plan.wal_kept_before,
         })
     }
 
@@ -71,7 +73,8 @@ impl Sieve {
         let end = path.and_then(|path| parse_segment_end(path, self.segment_bytes));
         let Some((timeline, end)) = end else { return false };
         let segment = Lsn(end.0 - self.segment_bytes)..end;
-        !keeps_segment(&self.wal, (timeline, end), self.segment_bytes)
+        self.kept_before.is_none_or(|kept_before| ArchivePosition { timeline, lsn: end } > kept_before)
+            && !keeps_segment(&self.wal, (timeline, end), self.segment_bytes)
             && !self.branch_wal.iter().any(|branch| branch.has(timeline, &segment))
     }
 }

@@ -108,10 +108,7 @@ pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
         local: input.local.then_some(LocalConfig { agent_port: AGENT_PORT }),
         made_by: input.made_by.clone(),
     };
-    let of_schedule = match &input.made_by {
-        Maker::Schedule { name } => Some((keys::SCHEDULE, name.as_str())),
-        Maker::Operator | Maker::User | Maker::Unknown => None,
-    };
+    let of_schedule = input.made_by.schedule().map(|name| (keys::SCHEDULE, name));
     let job = NewJob {
         kind: BACKUP,
         name: render_job_name(backup, input.attempt),

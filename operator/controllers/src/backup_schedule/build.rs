@@ -9,6 +9,8 @@ use pgherd_crds::{
     names::{self, keys},
 };
 
+use crate::retention_rules::label_backup_of;
+
 /// Annotation with the time that a run was scheduled for, RFC 3339.
 const SCHEDULED_AT: &str = "pgherd.dev/scheduled-at";
 
@@ -35,8 +37,8 @@ pub fn build_backup(schedule: &BackupSchedule, namespace: &str, scheduled: Times
     backup.metadata.labels = Some(BTreeMap::from([
         (keys::MANAGED_BY.to_owned(), names::MANAGER.to_owned()),
         (keys::CLUSTER.to_owned(), schedule.spec.cluster_ref.name.clone()),
-        (keys::SCHEDULE.to_owned(), name),
     ]));
+    backup.labels_mut().extend(label_backup_of(schedule));
     backup.metadata.annotations = Some(BTreeMap::from([(SCHEDULED_AT.to_owned(), scheduled.to_string())]));
     backup
 }

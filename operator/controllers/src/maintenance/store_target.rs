@@ -29,7 +29,7 @@ use crate::{
     job_api::prune::config::ScheduleConfig,
     lifecycle::permit,
     postgres_cluster::validate::{ValidatedStore, store::find_store},
-    retention_rules::{choose_heir, find_maker, would_keep},
+    retention_rules::{choose_heir, find_maker, is_automatic, would_keep},
 };
 
 /// A cluster's part of its store.
@@ -139,6 +139,7 @@ impl StoreTarget {
             cluster_created_at: self.cluster.creation_timestamp().map_or(Timestamp::MAX, |time| time.0).as_second(),
             makers: makers.iter().map(with_ids).collect(),
             is_heir: choose_heir(&self.schedules).as_deref() == Some(schedule),
+            is_automatic: self.schedules.iter().any(|known| known.name_any() == schedule && is_automatic(known)),
             own_wal_only: self.list_own_wal_only(held),
         }
     }

@@ -15,7 +15,7 @@ use pgherd_crds::{
         backup::BackupPhase,
         backup_schedule::BackupTarget,
         conditions::{ARCHIVING, PRIMARY_AVAILABLE},
-        postgres_cluster::{RestorePhase, UpgradePhase},
+        postgres_cluster::{RestoreOnCreate, RestorePhase, UpgradePhase},
         shared::LocalReference,
     },
 };
@@ -29,6 +29,7 @@ use crate::{
     condition::Status,
     lifecycle::{ControllerTask, permit},
     postgres_cluster::validate::store::find_store,
+    retention_rules::label_backup_of,
 };
 
 /// Minutes from the end of one try to the next. The last one repeats.
@@ -37,6 +38,10 @@ const PAUSES: [i64; 6] = [0, 2, 10, 60, 240, 720];
 const FORGET: SignedDuration = SignedDuration::from_hours(24);
 /// The cluster's status may take this long to count a new backup.
 const SETTLE: SignedDuration = SignedDuration::from_mins(2);
+/// The [`Queue`] lets no two backups begin within this time.
+const SHORTEST_TURN: SignedDuration = SignedDuration::from_secs(30);
+/// It waits no longer for a backup to end, because that one may be stuck.
+const LONGEST_TURN: SignedDuration = SignedDuration::from_mins(30);
 
 /// The backups that were made here for one place in a store.
 #[derive(Debug, Default)]
@@ -45,6 +50,42 @@ pub(super) struct Tries {
     count: usize,
     /// When a backup was last seen under way.
     last: Timestamp,
+}
+
+/// Spaces out the first backups of clusters from an earlier release, which would otherwise all begin with the operator's upgrade.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    last: Option<Turn>,
+}
+
+/// The Backup that the queue has let through last.
+#[derive(Debug)]
+struct Turn {
+    namespace: String,
+    name: String,
+    began: Timestamp,
+    is_running: bool,
+}
+
+impl Queue {
+    /// `find` gets a Backup by its namespace and its name.
+    pub(super) fn observe(&mut self, find: impl FnOnce(&str, &str) -> Option<Arc<Backup>>) {
+        if let Some(turn) = &mut self.last {
+            turn.is_running = find(&turn.namespace, &turn.name).is_some_and(|backup| is_unfinished(&backup));
+        }
+    }
+
+    /// True if this Backup may begin now. The others then wait for it.
+    fn admit(&mut self, backup: &Backup, now: Timestamp) -> bool {
+        let is_over =
+            |turn: &Turn| has_passed(if turn.is_running { LONGEST_TURN } else { SHORTEST_TURN }, turn.began, now);
+        let is_free = self.last.as_ref().is_none_or(is_over);
+        if is_free {
+            let (namespace, name) = (backup.namespace().unwrap_or_default(), backup.name_any());
+            self.last = Some(Turn { namespace, name, began: now, is_running: true });
+        }
+        is_free
+    }
 }
 
 /// The store has none, or the cluster has restored itself and has made none since.
@@ -58,9 +99,9 @@ fn is_store_empty(cluster: &PostgresCluster) -> bool {
     cluster.status.as_ref().and_then(|status| status.backup.as_ref()?.backups) == Some(0)
 }
 
-/// Such a cluster needs a backup, also without a schedule.
 fn restores_itself(cluster: &PostgresCluster) -> bool {
-    cluster.spec.backup.as_ref().is_some_and(|backup| backup.restore_on_create.is_some())
+    let policy = cluster.spec.backup.as_ref().and_then(|backup| backup.restore_on_create);
+    policy.is_some_and(|policy| policy != RestoreOnCreate::Never)
 }
 
 /// It was made here and failed, and no schedule's history limit removes it.
@@ -75,6 +116,7 @@ pub(super) fn decide(
     schedules: &[Arc<BackupSchedule>],
     backups: &[Arc<Backup>],
     tries: &mut Tries,
+    queue: &mut Queue,
     now: Timestamp,
 ) -> Option<Backup> {
     let status = cluster.status.as_ref().filter(|status| has_no_backup(cluster) && is_steady(cluster, status))?;
@@ -82,8 +124,7 @@ pub(super) fn decide(
     let place = ClusterLocation { store, cluster: cluster.name_any(), system_id: status.system_id.clone()? };
     let results = || backups.iter().filter_map(|backup| backup.status.as_ref());
     let schedule = choose_schedule(schedules, now);
-    let had_backups = status.last_backup.is_some() || results().any(|result| result.id.is_some());
-    let is_wanted = if schedules.is_empty() { had_backups || restores_itself(cluster) } else { schedule.is_some() };
+    let is_wanted = schedules.is_empty() || schedule.is_some();
     if !is_wanted || results().any(|result| is_enough(result, &place, now)) {
         return None;
     }
@@ -97,9 +138,16 @@ pub(super) fn decide(
     if now.duration_since(tries.last).as_mins() < *PAUSES.get(tries.count).or(PAUSES.last())? {
         return None;
     }
-    let new = build_backup(cluster, schedule, now);
+    let had_backups = status.last_backup.is_some() || results().any(|result| result.id.is_some());
+    let is_expected =
+        status.automatic_backups_by_default || had_backups || schedule.is_some() || restores_itself(cluster);
+    // A quiet replica's backup can end before a gap in the archive. That costs only another try, which reads the primary.
+    let target = if is_expected { BackupTarget::Primary } else { BackupTarget::PreferReplica };
+    let new = build_backup(cluster, schedule, target, now);
     // The next minute has another name.
-    if backups.iter().any(|backup| backup.metadata.name == new.metadata.name) {
+    if backups.iter().any(|backup| backup.metadata.name == new.metadata.name)
+        || !(is_expected || queue.admit(&new, now))
+    {
         return None;
     }
     (tries.count, tries.last) = (tries.count + 1, now);
@@ -147,12 +195,16 @@ fn choose_schedule(schedules: &[Arc<BackupSchedule>], now: Timestamp) -> Option<
 }
 
 /// It is named as a run of the schedule in this minute would be, so that there is only one of the two.
-fn build_backup(cluster: &PostgresCluster, schedule: Option<&BackupSchedule>, now: Timestamp) -> Backup {
+fn build_backup(
+    cluster: &PostgresCluster,
+    schedule: Option<&BackupSchedule>,
+    target: BackupTarget,
+    now: Timestamp,
+) -> Backup {
     let (name, schedule_name) = (cluster.name_any(), schedule.map(ResourceExt::name_any));
     let spec = BackupSpec {
         cluster_ref: LocalReference { name: name.clone() },
-        // A quiet replica's backup can end before a gap in the archive.
-        target: Some(BackupTarget::Primary),
+        target: Some(target),
         incremental: None,
         method: schedule.and_then(|schedule| schedule.spec.method),
         deletion_policy: None,
@@ -161,8 +213,8 @@ fn build_backup(cluster: &PostgresCluster, schedule: Option<&BackupSchedule>, no
     let mut backup = Backup::new(&render_backup_name(schedule_name.as_ref().unwrap_or(&name), now), spec);
     backup.metadata.namespace = cluster.namespace();
     let labels = [(keys::MANAGED_BY, names::MANAGER.to_owned()), (keys::CLUSTER, name)];
-    let labels = labels.into_iter().chain(schedule_name.map(|name| (keys::SCHEDULE, name)));
     backup.labels_mut().extend(labels.map(|(key, value)| (key.to_owned(), value)));
+    backup.labels_mut().extend(schedule.into_iter().flat_map(label_backup_of));
     let why = if is_store_empty(cluster) {
         "the object store held no good backup"
     } else {

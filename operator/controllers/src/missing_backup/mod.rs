@@ -1,5 +1,6 @@
-//! Makes a full backup of a cluster whose store holds no good one: the first of a cluster with a schedule, and a new one after the store
-//! has changed or lost something. It reads the stores alone, so at rest it sends no request.
+//! Makes a full backup of a cluster whose store holds no good one: the first one, and a new one after the store has changed or lost
+//! something. It reads the stores alone, so at rest it sends no request. Its loop also keeps the automatic schedule, because that must be
+//! there before the first backup, in order to own it.
 
 mod decide;
 #[cfg(test)]
@@ -14,23 +15,26 @@ use std::{
 use kube::{Resource, ResourceExt, api::PostParams, runtime::events::EventType};
 use pgherd_crds::PostgresCluster;
 
-use self::decide::{Tries, decide, has_no_backup, is_failed_try};
+use self::decide::{Queue, Tries, decide, has_no_backup, is_failed_try};
 use super::maintenance::delete_backup;
-use crate::{context::Context, telemetry::error_chain};
+use crate::{automatic_schedule::AutomaticSchedule, context::Context, telemetry::error_chain};
 
 const ROUND: Duration = Duration::from_secs(2);
 
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     // By the cluster's UID. A restart of the operator begins the pauses again.
-    let mut tries: BTreeMap<Option<String>, Tries> = BTreeMap::new();
+    let mut memories: BTreeMap<Option<String>, (AutomaticSchedule, Tries)> = BTreeMap::new();
+    let mut queue = Queue::default();
     let rounds = async {
         loop {
             let clusters = context.stores.clusters.all();
             let uids: BTreeSet<_> = clusters.iter().map(|cluster| &cluster.metadata.uid).collect();
-            tries.retain(|uid, _| uids.contains(uid));
-            for cluster in &clusters {
-                if has_no_backup(cluster) && context.leadership.holds() {
-                    back_up(&context, cluster, tries.entry(cluster.uid()).or_default()).await;
+            memories.retain(|uid, _| uids.contains(uid));
+            queue.observe(|namespace, name| context.stores.backups.get(namespace, name));
+            for cluster in clusters.iter().filter(|_| context.leadership.holds()) {
+                let (schedule, tries) = memories.entry(cluster.uid()).or_default();
+                if !schedule.keep(&context, cluster).await && has_no_backup(cluster) {
+                    back_up(&context, cluster, tries, &mut queue).await;
                 }
             }
             tokio::time::sleep(ROUND).await;
@@ -42,11 +46,11 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     }
 }
 
-async fn back_up(context: &Context, cluster: &PostgresCluster, tries: &mut Tries) {
+async fn back_up(context: &Context, cluster: &PostgresCluster, tries: &mut Tries, queue: &mut Queue) {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let schedules = context.stores.schedules.of_cluster(&namespace, &name);
     let backups = context.stores.backups.of_cluster(&namespace, &name);
-    let Some(backup) = decide(cluster, &schedules, &backups, tries, context.clock.now().wall) else { return };
+    let Some(backup) = decide(cluster, &schedules, &backups, tries, queue, context.clock.now().wall) else { return };
     let (type_, reason, outcome) = match context.client.create(&backup, &PostParams::default()).await {
         Ok(_) => (EventType::Normal, "BackupCreated", "was made".to_owned()),
         // The schedule has just made it.

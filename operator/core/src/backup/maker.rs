@@ -17,6 +17,11 @@ pub enum Maker {
         /// Its name.
         name: String,
     },
+    /// The BackupSchedule that pgherd gives a cluster without one. The schedules that replace it inherit its backups.
+    Automatic {
+        /// Its name.
+        name: String,
+    },
     /// pgherd made it by itself, for example after a restore in place.
     Operator,
     /// A user created its Backup object.
@@ -28,6 +33,15 @@ pub enum Maker {
 }
 
 impl Maker {
+    /// The name of the schedule, if one made the backup.
+    #[must_use]
+    pub fn schedule(&self) -> Option<&str> {
+        match self {
+            Self::Schedule { name } | Self::Automatic { name } => Some(name),
+            Self::Operator | Self::User | Self::Unknown => None,
+        }
+    }
+
     /// Whether there is nothing to record.
     #[must_use]
     pub fn is_unknown(&self) -> bool {
@@ -54,7 +68,7 @@ pub struct StoredBackup {
 pub struct Evidence {
     /// The name of the schedule whose retention runs.
     pub schedule: String,
-    /// This schedule also deletes the backups that no schedule made.
+    /// This schedule also deletes the backups that no schedule made, and those of the automatic schedule.
     pub is_heir: bool,
     /// When the PostgresCluster object was created.
     pub cluster_created_at: Timestamp,
@@ -93,17 +107,17 @@ pub fn decide_custody(backups: &[StoredBackup], evidence: &Evidence) -> Custody 
             custody.note.insert(id.clone(), maker.clone());
         }
         match maker {
-            Maker::Schedule { name } if *name == evidence.schedule => {
+            Maker::Schedule { name } | Maker::Automatic { name } if *name == evidence.schedule => {
                 custody.deletable.insert(id.clone());
             }
             Maker::Schedule { name } => *custody.of_other_schedules.entry(name.clone()).or_default() += 1,
             Maker::User if labelled.contains_key(id) || Some(position) > last_labelled => {}
             Maker::User if !is_given_up(backup, evidence) => custody.in_doubt += 1,
-            Maker::User | Maker::Operator if evidence.is_heir => {
+            Maker::User | Maker::Operator | Maker::Automatic { .. } if evidence.is_heir => {
                 custody.deletable.insert(id.clone());
                 custody.extra.insert(id.clone());
             }
-            Maker::User | Maker::Operator => {}
+            Maker::User | Maker::Operator | Maker::Automatic { .. } => {}
             Maker::Unknown => custody.in_doubt += 1,
         }
     }
@@ -113,6 +127,6 @@ pub fn decide_custody(backups: &[StoredBackup], evidence: &Evidence) -> Custody 
 /// Users give up a backup of their own by deleting its Backup object. If the PostgresCluster is newer than the backup, the object may
 /// have been lost with the namespace instead.
 fn is_given_up(backup: &StoredBackup, evidence: &Evidence) -> bool {
-    let was_scheduled = matches!(backup.made_by, Maker::Schedule { .. });
+    let was_scheduled = backup.made_by.schedule().is_some();
     !was_scheduled && backup.started_at.is_some_and(|at| at.as_second() > evidence.cluster_created_at.as_second())
 }

@@ -2,7 +2,7 @@
 
 use pgherd_backup::{
     catalog::list_backups,
-    prune::{PruneError, read_noted_makers, write_noted_makers},
+    prune::{ArchivePosition, PruneError, read_noted_makers, settle_automatic_start, write_noted_makers},
     store::ObjectStore,
 };
 use pgherd_controllers::job_api::prune::config::ScheduleConfig;
@@ -13,21 +13,26 @@ use pgherd_core::backup::{
 
 use super::PruneJobError;
 
-/// Sorts the backups, and brings the note up to date.
+/// Sorts the backups, and brings the notes up to date. For the automatic schedule, it also says where its own WAL begins.
 pub(super) async fn settle_custody(
     store: &ObjectStore,
     location: &ClusterLocation,
     schedule: &ScheduleConfig,
-) -> Result<Custody, PruneJobError> {
+) -> Result<(Custody, Option<ArchivePosition>), PruneJobError> {
     let evidence = schedule.build_evidence(read_noted_makers(store, location).await?);
     let records = list_backups(store, location).await.map_err(PruneError::Catalog)?;
-    let custody = decide_custody(&records.into_iter().map(describe).collect::<Vec<_>>(), &evidence);
+    let custody = decide_custody(&records.iter().map(describe).collect::<Vec<_>>(), &evidence);
     if custody.note != evidence.noted {
         write_noted_makers(store, location, &custody.note).await?;
     }
-    Ok(custody)
+    if !schedule.is_automatic {
+        return Ok((custody, None));
+    }
+    let own = records.iter().filter(|record| custody.deletable.contains(&record.id));
+    let start = settle_automatic_start(store, location, own).await?;
+    Ok((custody, Some(start)))
 }
 
-fn describe(record: BackupRecord) -> StoredBackup {
-    StoredBackup { started_at: record.started_at.parse().ok(), id: record.id, made_by: record.made_by }
+fn describe(record: &BackupRecord) -> StoredBackup {
+    StoredBackup { started_at: record.started_at.parse().ok(), id: record.id.clone(), made_by: record.made_by.clone() }
 }

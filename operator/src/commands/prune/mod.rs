@@ -108,9 +108,9 @@ pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSumma
     await_store(&store).await?;
     let actor = Actor::Cluster(config.origin.clone());
     actor.validate(&store, &config.location).await.map_err(PruneError::Owner)?;
-    let Custody { deletable, extra, of_other_schedules, in_doubt, .. } = match &config.schedule {
+    let (Custody { deletable, extra, of_other_schedules, in_doubt, .. }, wal_kept_before) = match &config.schedule {
         Some(schedule) => settle_custody(&store, &config.location, schedule).await?,
-        None => Custody::default(),
+        None => (Custody::default(), None),
     };
     let options = PruneOptions {
         actor,
@@ -121,6 +121,7 @@ pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSumma
         extra,
         doomed: config.doomed.iter().cloned().collect(),
         damaged: config.damaged.iter().cloned().collect(),
+        wal_kept_before,
         now,
     };
     let plan = plan_prune(&store, &config.location, &options).await?;

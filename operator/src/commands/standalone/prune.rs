@@ -13,7 +13,7 @@ use pgherd_backup::{
 };
 use pgherd_core::backup::{
     fault::OLD_VERSIONS,
-    maker::{Maker, Makers},
+    maker::Makers,
     record::{BackupLocation, ClusterLocation},
     retention::RetentionPolicy,
 };
@@ -85,9 +85,8 @@ fn read_options(args: &PruneArgs) -> Result<PruneOptions, Box<dyn Error>> {
 
 /// The ids of a schedule's backups. There is at least one.
 fn list_of_schedule(name: &str, makers: &Makers) -> Result<BTreeSet<String>, String> {
-    let schedule = Maker::Schedule { name: name.to_owned() };
     let ids: BTreeSet<String> =
-        makers.iter().filter(|(_, maker)| **maker == schedule).map(|(id, _)| id.clone()).collect();
+        makers.iter().filter(|(_, maker)| maker.schedule() == Some(name)).map(|(id, _)| id.clone()).collect();
     if ids.is_empty() {
         return Err(format!(
             "--schedule {name}: no backup here is of that schedule; without this flag, prune shows who made each"

@@ -53,6 +53,9 @@ pub struct ScheduleConfig {
     /// This schedule also deletes the backups that no schedule made.
     #[serde(default)]
     pub is_heir: bool,
+    /// It is the automatic schedule, which deletes no WAL from before its first backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_automatic: bool,
     /// Ids of the Backups with `walRetention: Own`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub own_wal_only: Vec<String>,
