@@ -24,9 +24,6 @@ spec:
   - maxSkew: 1                  # one instance on each node, if there are at least three nodes
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: DoNotSchedule
-  - maxSkew: 1                  # different zones, if there are any
-    topologyKey: topology.kubernetes.io/zone
-    whenUnsatisfiable: ScheduleAnyway
   backup:
     objectStore:
       endpoint: https://s3.example.com

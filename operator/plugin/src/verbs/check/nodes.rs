@@ -92,8 +92,9 @@ fn find_risks(spec: &Value, usable: &[&Value], report: &mut Report) {
         let message = "spec.affinity replaces the preference for different nodes, so the instances may share one.";
         warn(message, "Add a podAntiAffinity to spec.affinity.");
     }
-    if instances > 1 && zones > 1 && !keys.contains(&ZONE) {
-        let message = format!("The nodes are in {zones} zones, but nothing spreads the instances over them.");
+    if instances > 1 && zones > 1 && !spec["affinity"].is_null() && !keys.contains(&ZONE) {
+        let message =
+            format!("The nodes are in {zones} zones, and spec.affinity replaces the preference for different zones.");
         warn(&message, &format!("Add an entry with topologyKey: {ZONE} to spec.topologySpreadConstraints."));
     }
 }
@@ -183,7 +184,12 @@ mod tests {
         let apart = |cluster: &str| json!({"podAntiAffinity": {REQUIRED: [{"topologyKey": ZONE, "labelSelector": {"matchLabels": {"pgherd.dev/cluster": cluster}}}]}});
         let only_west = json!({"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [{"matchExpressions": [{"key": ZONE, "operator": "In", "values": ["west"]}]}]}}});
         for (spec, level, words) in [
-            (json!({}), Level::Warning, "nothing spreads"),
+            (json!({}), Level::Fine, "3 node(s), in 2 zones"),
+            (
+                json!({"affinity": {"podAntiAffinity": {PREFERRED: [{"podAffinityTerm": {"topologyKey": "rack"}}]}}}),
+                Level::Warning,
+                "different zones",
+            ),
             (json!({"topologySpreadConstraints": spread(ZONE)}), Level::Fine, "3 node(s), in 2 zones"),
             (json!({"topologySpreadConstraints": spread("rack")}), Level::Obstacle, "spread by rack"),
             (json!({"nodeSelector": {"disk": "ssd"}}), Level::Obstacle, "None of the 4"),

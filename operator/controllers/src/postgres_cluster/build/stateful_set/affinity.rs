@@ -15,13 +15,16 @@ use crate::postgres_cluster::{
 };
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
+const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// `spec.affinity`, or the default. Required anti-affinity works both ways, and poolers carry the cluster's label too. So a rule that
 /// keeps instances apart by that label leaves poolers out, unless it says which kind of pod it means.
 #[must_use]
 pub fn build_instance_affinity(cluster: &ValidatedCluster) -> Affinity {
     let Some(mut affinity) = cluster.scheduling.affinity.clone() else {
-        return build_default_affinity(&selector_labels(&cluster.name));
+        let own = selector_labels(&cluster.name);
+        // A shared zone weighs less than a shared node. Nodes without a zone are all equal to this term.
+        return prefer_apart([avoid_nodes(&own), vec![avoid(70, ZONE, own)]].concat());
     };
     // A longer list restarts the instances, so the replicas' poolers are named only where there are any.
     let targets = cluster.poolers.iter().map(|pooler| pooler.target).filter(|target| *target != PoolerTarget::Primary);
@@ -49,26 +52,33 @@ fn has_key(selector: &LabelSelector, key: &str) -> bool {
 /// Poolers go where `spec.affinity` draws the instances, and avoid only each other.
 #[must_use]
 pub fn build_pooler_affinity(cluster: &ValidatedCluster, labels: &BTreeMap<String, String>) -> Affinity {
-    let Affinity { pod_anti_affinity, .. } = build_default_affinity(labels);
+    let Affinity { pod_anti_affinity, .. } = prefer_apart(avoid_nodes(labels));
     Affinity { pod_anti_affinity, ..cluster.scheduling.affinity.clone().unwrap_or_default() }
 }
 
-/// Instances avoid each other's nodes, and where nodes tie, the primary's: the two that a failover needs should not be
-/// lost together. Preferred, not required, so that a cluster still starts on a single node.
-fn build_default_affinity(own: &BTreeMap<String, String>) -> Affinity {
+/// Pods avoid each other's nodes, and where nodes tie, the primary's: the two that a failover needs should not be lost together.
+fn avoid_nodes(own: &BTreeMap<String, String>) -> Vec<WeightedPodAffinityTerm> {
     let mut primary = own.clone();
     primary.insert(keys::ROLE.to_owned(), ROLE_PRIMARY.to_owned());
-    let term = |weight, labels| WeightedPodAffinityTerm {
+    vec![avoid(100, HOSTNAME, own.clone()), avoid(50, HOSTNAME, primary)]
+}
+
+fn avoid(weight: i32, topology_key: &str, labels: BTreeMap<String, String>) -> WeightedPodAffinityTerm {
+    WeightedPodAffinityTerm {
         weight,
         pod_affinity_term: PodAffinityTerm {
-            topology_key: HOSTNAME.to_owned(),
+            topology_key: topology_key.to_owned(),
             label_selector: Some(LabelSelector { match_labels: Some(labels), ..LabelSelector::default() }),
             ..PodAffinityTerm::default()
         },
-    };
+    }
+}
+
+/// Preferred, not required, so that a cluster still starts on a single node.
+fn prefer_apart(terms: Vec<WeightedPodAffinityTerm>) -> Affinity {
     Affinity {
         pod_anti_affinity: Some(PodAntiAffinity {
-            preferred_during_scheduling_ignored_during_execution: Some(vec![term(100, own.clone()), term(50, primary)]),
+            preferred_during_scheduling_ignored_during_execution: Some(terms),
             ..PodAntiAffinity::default()
         }),
         ..Affinity::default()
@@ -97,5 +107,18 @@ mod tests {
         affinity["podAntiAffinity"][REQUIRED][0]["labelSelector"]["matchExpressions"] =
             json!([{"key": keys::NAME, "operator": "NotIn", "values": ["pgbouncer"]}]);
         assert_eq!(json!(build_instance_affinity(&cluster)), affinity);
+    }
+
+    #[test]
+    fn instances_prefer_different_zones_and_the_template_of_poolers_stays_as_it_is() {
+        let keys = |affinity: Affinity| -> Vec<String> {
+            let apart = affinity.pod_anti_affinity.unwrap();
+            assert_eq!(apart.required_during_scheduling_ignored_during_execution, None);
+            let terms = apart.preferred_during_scheduling_ignored_during_execution.unwrap();
+            terms.into_iter().map(|term| term.pod_affinity_term.topology_key).collect()
+        };
+        let cluster = validated("{instances: 3, storage: {size: 1Gi}}");
+        assert_eq!(keys(build_instance_affinity(&cluster)), [HOSTNAME, HOSTNAME, ZONE]);
+        assert_eq!(keys(build_pooler_affinity(&cluster, &BTreeMap::new())), [HOSTNAME, HOSTNAME]);
     }
 }
