@@ -118,7 +118,7 @@ impl Round<'_> {
         routed
     }
 
-    /// True once the winner takes writes in this term. False when it failed, fell silent, or took too long.
+    /// True once the winner takes writes in this term. False when it failed, gave up the role, fell silent, or took too long.
     ///
     /// No client is led to it before then, because libraries do not retry the error with which it would refuse them.
     async fn await_promotion(&mut self, winner: &RoleChange, next: &Register) -> Result<bool, ExecuteError> {
@@ -127,7 +127,16 @@ impl Round<'_> {
         let Some(address) = self.observed.pod(pod).and_then(|pod| pod.address(self.cluster)) else { return Ok(false) };
         let started = Instant::now();
         let (mut answered, mut promoted_at) = (started, None::<Instant>);
-        while started.elapsed() < Duration::from_millis(PROMOTION_MS) {
+        let shown = self.context.stores.changes.subscribe(self.cluster.namespace.clone(), self.cluster.name.clone());
+        // A winner whose PostgreSQL dies releases the Lease, and its agent goes on answering.
+        let is_over = || {
+            let watched = shown.borrow().renewal.clone();
+            watched.is_some_and(|it| {
+                let register = &it.stored.view.register;
+                register.term > term || (register.term == term && register.state().is_term_over())
+            })
+        };
+        while started.elapsed() < Duration::from_millis(PROMOTION_MS) && !is_over() {
             match self.agents.status(&address).await {
                 Ok(status) if status.pod_uid == uid => {
                     answered = Instant::now();
