@@ -96,7 +96,7 @@ reasons! {
     CommitsWait | TooFewVoters => Passing, "commits are waiting because too few replicas are streaming",
         "bring a replica back, starting with why it does not stream: `kubectl logs POD -c postgres`"
         or r#"commit without replicas: `kubectl patch pgc CLUSTER --type=merge -p '{"spec":{"synchronous":{"mode":"Preferred"}}}'`"#
-        losing "the newest commits if the primary fails next",
+        losing "the newest commits if the primary's volume is lost next",
         "failures.md";
     DataLost => NeedsYou, "no instance has the data", "put the volumes back, if they still exist: `kubectl get pv`"
         or "restore the archive into a new cluster: `kubectl pgherd restore CLUSTER --to latest`" losing "the commits that were not archived",

@@ -205,7 +205,7 @@ pub struct PostgresClusterSpec {
     /// metrics.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub monitoring: Option<Monitoring>,
-    /// Whether a commit waits for replicas. Default: `Off`.
+    /// Whether a commit waits for replicas. Default: mode `Preferred` with one replica, so a failover loses no commit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub synchronous: Option<Synchronous>,
     /// Limits on automatic failovers.
@@ -340,9 +340,9 @@ pub struct AutoGrow {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Synchronous {
-    /// `Off`: commits don't wait for replicas, so a failover can lose the newest ones. `Required`: a commit waits until
-    /// `replicas` replicas have it. `Preferred`: the same, but once a replica has been missing for three seconds,
-    /// commits wait only for the remaining replicas, or for none.
+    /// `Preferred`: a commit waits until `replicas` replicas have it, or as many as are left. A failover never loses a
+    /// commit, so it waits for a primary that has written alone. `Required`: a commit waits for `replicas` replicas,
+    /// however long that takes. `Off`: commits don't wait for replicas, so a failover can lose the newest ones.
     pub mode: SynchronousMode,
     /// How many replicas must have a commit on disk. Default: 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -356,8 +356,7 @@ pub enum SynchronousMode {
     /// A commit waits for nobody; a failover can lose the last moments, and says how much.
     #[default]
     Off,
-    /// A commit waits for the replicas that are there; a failover loses nothing that was acknowledged while `replicas` or
-    /// fewer of them were, and as in `Off` what was acknowledged while none was.
+    /// A commit waits for the replicas that are there; a failover loses nothing that was acknowledged.
     Preferred,
     /// A commit waits for its replicas; a failover loses nothing that was acknowledged.
     Required,

@@ -3446,14 +3446,14 @@ spec:
                 nullable: true
                 type: boolean
               synchronous:
-                description: 'Whether a commit waits for replicas. Default: `Off`.'
+                description: 'Whether a commit waits for replicas. Default: mode `Preferred` with one replica, so a failover loses no commit.'
                 nullable: true
                 properties:
                   mode:
                     description: |-
-                      `Off`: commits don't wait for replicas, so a failover can lose the newest ones. `Required`: a commit waits until
-                      `replicas` replicas have it. `Preferred`: the same, but once a replica has been missing for three seconds,
-                      commits wait only for the remaining replicas, or for none.
+                      `Preferred`: a commit waits until `replicas` replicas have it, or as many as are left. A failover never loses a
+                      commit, so it waits for a primary that has written alone. `Required`: a commit waits for `replicas` replicas,
+                      however long that takes. `Off`: commits don't wait for replicas, so a failover can lose the newest ones.
                     enum:
                     - 'Off'
                     - Preferred

@@ -177,20 +177,20 @@ fn check_data(world: &World) {
     drop(ledger);
     // Where volumes went back in time, I20 has judged each loss.
     let (lost, vanished) = if world.past.has_replaced() { Default::default() } else { (lost, vanished) };
-    if world.required && !lost.is_empty() {
+    if world.mode.keeps_commits() && !lost.is_empty() {
         world.violate(format!(
             "I1: {} acknowledged transactions are lost: {:?}",
             lost.len(),
             &lost[..lost.len().min(9)]
         ));
     }
-    if !world.required && !lost.is_empty() {
+    if !world.mode.keeps_commits() && !lost.is_empty() {
         check_told(world, &lost);
     }
     if !risen.is_empty() {
         world.violate(format!("I4: transactions that were refused are there: {risen:?}"));
     }
-    if world.required && !vanished.is_empty() {
+    if world.mode.keeps_commits() && !vanished.is_empty() {
         world.violate(format!("I4: transactions that were seen are gone: {vanished:?}"));
     }
     for instance in world.running().iter().filter(|instance| instance.pod != holder) {

@@ -39,9 +39,12 @@ fn node_key(ordinal: u32) -> Key {
     ("nodes".to_owned(), String::new(), node_name(node_of(ordinal)))
 }
 
-pub(crate) fn create_nodes(world: &World) {
+pub(crate) fn create_nodes(world: &World, zones: &[&str]) {
     for ordinal in 0..6 {
-        let labels = json!({HOSTNAME_LABEL: node_name(node_of(ordinal))});
+        let mut labels = json!({HOSTNAME_LABEL: node_name(node_of(ordinal))});
+        if let Some(zone) = zones.get(ordinal as usize) {
+            labels["topology.kubernetes.io/zone"] = json!(zone);
+        }
         let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"labels": labels}, "spec": {}});
         world.api.edit(|objects| objects.create(node_key(ordinal), node, &second()));
     }

@@ -17,6 +17,7 @@ use crate::{
     earlier_manifests::Way,
     idleness::begin_idleness,
     incidents::fill_volume,
+    instance::Instance,
     lockouts::{begin_long_transaction, end_long_transaction},
     old_volumes::{Replacement, force_best, replace_volumes},
     operators::Operator,
@@ -48,6 +49,10 @@ pub(crate) enum Fault {
     Freeze(Whom),
     /// The node's CLOCK_BOOTTIME stands still as well: a virtual machine that was paused from outside.
     FreezeWithClock(Whom),
+    /// All nodes of a zone at once.
+    FreezeZone(&'static str),
+    /// The postmaster of the next primary is killed in the moment of its promotion.
+    KillSuccessor,
     /// The processes of PostgreSQL are stopped, the agent goes on.
     Halt(Whom),
     /// The node's links to the API server, the other instances, the operators and the clients.
@@ -229,6 +234,8 @@ pub(crate) struct Targets {
     pub(crate) operators: Vec<Arc<Operator>>,
     /// How many the cluster began with.
     pub(crate) instances: u32,
+    /// See [`crate::run::Scenario::zones`].
+    pub(crate) zones: &'static [&'static str],
 }
 
 impl Targets {
@@ -242,6 +249,10 @@ impl Targets {
                 *self.world.random.pick(&others)
             }
         }
+    }
+
+    fn list_nodes(&self, zone: &str) -> impl Iterator<Item = Node> {
+        (0..).zip(self.zones).filter(move |(_, own)| **own == zone).map(|(ordinal, _)| node_of(ordinal))
     }
 
     /// The fault comes, lasts, and goes.
@@ -284,13 +295,7 @@ impl Targets {
         let (node, pod) = (node_of(ordinal), format!("shop-{ordinal}"));
         let instance = world.running().into_iter().find(|instance| instance.pod == pod);
         match fault {
-            Fault::KillPostmaster(_) => {
-                if let Some((instance, server)) = instance.and_then(|it| it.server().map(|server| (it, server))) {
-                    server.kill();
-                    // As SIGCHLD does.
-                    instance.agent.wake.notify_one();
-                }
-            }
+            Fault::KillPostmaster(_) => instance.iter().for_each(|instance| kill_postmaster(instance)),
             Fault::KillContainer(_) => {
                 if let Some(instance) = instance {
                     instance.end(137);
@@ -299,6 +304,8 @@ impl Targets {
             Fault::DeletePod(_) => delete_pod(world, &pod),
             Fault::ForceDelete(_) => force_delete_pod(world, &pod),
             Fault::Freeze(_) | Fault::FreezeWithClock(_) => world.freeze(node),
+            Fault::FreezeZone(zone) => self.list_nodes(zone).for_each(|node| world.freeze(node)),
+            Fault::KillSuccessor => drop(tokio::spawn(kill_successor(Arc::clone(world), pod))),
             Fault::FreezeWithOperator => {
                 world.freeze(node);
                 world.freeze(self.operators[0].node());
@@ -430,6 +437,7 @@ impl Targets {
                 hold_clock_back(node_of(ordinal), planned.lasts);
                 world.thaw(node_of(ordinal));
             }
+            Fault::FreezeZone(zone) => self.list_nodes(zone).for_each(|node| world.thaw(node)),
             Fault::FreezeWithOperator => {
                 world.thaw(node_of(ordinal));
                 world.thaw(self.operators[0].node());
@@ -475,6 +483,25 @@ impl Targets {
             Fault::Acks(_) => set_spec(world, json!({"spec": {"synchronous": {"replicas": 1}}})),
             _ => {}
         }
+    }
+}
+
+pub(crate) fn kill_postmaster(instance: &Instance) {
+    if let Some(server) = instance.server() {
+        server.kill();
+        // As SIGCHLD does.
+        instance.agent.wake.notify_one();
+    }
+}
+
+async fn kill_successor(world: Arc<World>, former: String) {
+    let is_successor = |it: &&Arc<Instance>| it.pod != former && it.server().is_some_and(|server| server.is_primary());
+    while !world.is_stopping() {
+        if let Some(successor) = world.running().iter().find(is_successor) {
+            note(format!("the postmaster of {} is killed", successor.pod));
+            return kill_postmaster(successor);
+        }
+        sleep(Duration::from_millis(1)).await;
     }
 }
 

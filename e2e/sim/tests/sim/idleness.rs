@@ -59,7 +59,8 @@ pub(crate) async fn watch_needless_outage(world: Arc<World>) {
             served_at = elapsed();
         }
         let is_known = world.idle_since.lock().unwrap().is_some_and(|since| since + KNOWN_AFTER <= served_at);
-        let is_down = !serves && is_known && !world.required;
+        // The other modes need a proof, and the Lease can't prove that no commit has followed its last renewal.
+        let is_down = !serves && is_known && world.mode == Mode::Off;
         match is_down.then(|| find_complete_instance(&world)).flatten() {
             None => right_at = elapsed(),
             Some(pod) if elapsed() > right_at + WRITES_RETURN_WITHIN => {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    faults::{Fault, Planned, Whom},
+    faults::{Fault, Planned, Whom, kill_postmaster},
     random::Random,
     store::ordinal_of,
     world::World,
@@ -42,9 +42,6 @@ pub(crate) fn draw_incident(random: &Random, instances: u32) -> Vec<Planned> {
 pub(crate) fn fill_volume(world: &World, ordinal: u32) {
     world.volume(ordinal).fill();
     for instance in world.running().iter().filter(|instance| ordinal_of(&instance.pod) == ordinal) {
-        if let Some(server) = instance.server() {
-            server.kill();
-            instance.agent.wake.notify_one();
-        }
+        kill_postmaster(instance);
     }
 }

@@ -13,6 +13,7 @@ mod claims;
 mod commits;
 mod control;
 mod data;
+mod default_mode_tests;
 mod departures;
 mod earlier_manifests;
 mod earlier_manifests_tests;
@@ -59,6 +60,7 @@ use std::{
 };
 
 use faults::{Fault, Planned, Whom};
+use incidents::plan;
 use mutants::Mutant;
 use run::{Mode, Report, Scenario, run};
 
@@ -272,6 +274,17 @@ fn a_server_that_hangs_soon_after_its_start_is_replaced() {
         println!("{report}");
         assert_eq!(report.violations, Vec::<String>::new());
         assert!(report.longest_gap < Duration::from_secs(25), "{:?}", report.longest_gap);
+    }
+}
+
+#[test]
+fn a_successor_that_dies_during_its_promotion_is_replaced_at_once() {
+    for mode in [Mode::Required, Mode::Preferred] {
+        let faults = vec![plan(Fault::KillSuccessor, 1, 1), plan(Fault::DeletePod(Whom::Primary), 2, 30)];
+        let report = run(Scenario { mode, ..Scenario::new(1, Mutant::None, faults) });
+        report.print();
+        assert!(report.violations.is_empty() && report.terms == 3, "{report}");
+        assert!(report.longest_gap < Duration::from_secs(10), "{report}");
     }
 }
 

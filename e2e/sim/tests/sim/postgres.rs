@@ -520,6 +520,10 @@ impl Postgres {
         if !self.answers() || !self.is_primary() || !self.admits.load(Ordering::SeqCst) {
             return None;
         }
+        let term = self.state.lock().unwrap().local.as_ref().map(|local| local.term);
+        if let Some(term) = term {
+            self.world.check_read(term, &self.pod);
+        }
         let waiting = self.state.lock().unwrap().waiting.clone();
         let mut seen = self.with(|data| ids_of(&data.wal[data.flushed.saturating_sub(READ_RECORDS)..data.flushed]));
         seen.retain(|id| !waiting.contains(id));

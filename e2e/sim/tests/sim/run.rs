@@ -41,12 +41,22 @@ use crate::{
     world::World,
 };
 
+/// The layouts of zones that seeds draw.
+const ZONES: [&[&str]; 4] = [&[], &["a", "a", "b"], &["a", "b", "b"], &["a", "b", "c"]];
+
 /// `synchronous.mode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     Off,
     Preferred,
     Required,
+}
+
+impl Mode {
+    /// No failover may lose an acknowledged commit (I1).
+    pub(crate) fn keeps_commits(self) -> bool {
+        self != Self::Off
+    }
 }
 
 /// What a run is given.
@@ -61,6 +71,8 @@ pub(crate) struct Scenario {
     /// The flush of every commit ends on a page, as under steady asynchronous commits.
     pub(crate) flushes_pages: bool,
     pub(crate) preference: Option<Preference>,
+    /// The zones of the first nodes. The other nodes have none.
+    pub(crate) zones: &'static [&'static str],
 }
 
 impl Scenario {
@@ -75,6 +87,7 @@ impl Scenario {
             faults,
             flushes_pages: false,
             preference: None,
+            zones: &[],
         }
     }
 
@@ -86,6 +99,7 @@ impl Scenario {
         let (mut scenario, random) = (Self::draw(seed), Random::new(seed ^ 0x510E));
         scenario.flushes_pages = seed % 5 == 1;
         scenario.preference = draw_preference(seed);
+        scenario.zones = ZONES[usize::try_from(seed % 7).unwrap() % ZONES.len()];
         scenario.faults.extend(draw_long_transaction(seed));
         if matches!(seed % 8, 2 | 3 | 5 | 6) {
             // A slow instance would excuse the loss that these draws look for.
@@ -114,8 +128,8 @@ impl Scenario {
     fn draw(seed: u64) -> Self {
         let random = Random::new(seed ^ 0xFA17);
         let mode = match random.between(0, 100) {
-            0..70 => Mode::Required,
-            70..85 => Mode::Preferred,
+            0..45 => Mode::Required,
+            45..85 => Mode::Preferred,
             _ => Mode::Off,
         };
         let acks = if random.percent(75) { 1_u32 } else { 2 };
@@ -209,6 +223,9 @@ impl fmt::Display for Report {
         if let Some(preference) = self.scenario.preference {
             write!(f, ", with {preference:?}")?;
         }
+        if !self.scenario.zones.is_empty() {
+            write!(f, ", in the zones {:?}", self.scenario.zones)?;
+        }
         for remark in &self.remarks {
             write!(f, "\n  ({remark})")?;
         }
@@ -228,7 +245,7 @@ pub(crate) fn run(scenario: Scenario) -> Report {
     let _ = trace::take();
     let world = runtime.block_on(async {
         start_clocks();
-        let world = World::new(scenario.seed, scenario.mutant, scenario.mode == Mode::Required);
+        let world = World::new(scenario.seed, scenario.mutant, scenario.mode);
         world.flushes_pages.store(scenario.flushes_pages, Ordering::SeqCst);
         play(&world, &scenario).await;
         world
@@ -282,7 +299,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     if scenario.faults.iter().any(|planned| matches!(planned.fault, Fault::OldVolumes(_))) {
         tokio::spawn(watch_past(Arc::clone(world)));
     }
-    let targets = Targets { world: Arc::clone(world), operators, instances: scenario.instances };
+    let targets = Targets { world: Arc::clone(world), operators, instances: scenario.instances, zones: scenario.zones };
     let begun_at = elapsed();
     world.ledger.lock().unwrap().faults_began_at = begun_at;
     let concurrent = scenario.faults.iter().filter(|planned| !matches!(planned.fault, Fault::GoBack { .. }));
@@ -297,16 +314,18 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
 }
 
 fn create_cluster(world: &World, scenario: &Scenario) {
-    create_nodes(world);
-    let synchronous = if scenario.mode == Mode::Off {
-        json!({"mode": "Off"})
-    } else {
-        json!({"mode": format!("{:?}", scenario.mode), "replicas": scenario.acks})
-    };
+    create_nodes(world, scenario.zones);
     // The smaller volume has no room for a second data directory.
     let size = *world.random.pick(&["10Gi", "20Gi"]);
     let mut cluster = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {},
-        "spec": {"instances": scenario.instances, "storage": {"size": size}, "synchronous": synchronous}});
+        "spec": {"instances": scenario.instances, "storage": {"size": size}}});
+    let changes_acks = scenario.faults.iter().any(|planned| matches!(planned.fault, Fault::Acks(_)));
+    match scenario.mode {
+        Mode::Off => cluster["spec"]["synchronous"] = json!({"mode": "Off"}),
+        // The default is the same, so half of the seeds leave the field out.
+        Mode::Preferred if scenario.acks == 1 && !changes_acks && scenario.seed % 2 == 1 => {}
+        mode => cluster["spec"]["synchronous"] = json!({"mode": format!("{mode:?}"), "replicas": scenario.acks}),
+    }
     let needs_store = |it: &Planned| {
         matches!(it.fault, Fault::StoreRefuses | Fault::StoreBreaks | Fault::FailingRestore { .. } | Fault::Restore)
     };

@@ -22,8 +22,8 @@ use crate::{
     world::World,
 };
 
-/// I7: whenever a data directory goes, alone or with its volume, another one has every commit that the mode promises to keep. Without
-/// `Required` those are the commits that had time to reach the replicas before anything happened.
+/// I7: whenever a data directory goes, alone or with its volume, another one has every commit that the mode promises to keep. In mode
+/// `Off` those are the commits that had time to reach the replicas before anything happened.
 pub(crate) async fn watch_copies(world: Arc<World>) {
     let calm_until = elapsed().saturating_sub(Duration::from_secs(1));
     let mut before = BTreeSet::new();
@@ -31,7 +31,7 @@ pub(crate) async fn watch_copies(world: Arc<World>) {
         let copies = list_copies(&world);
         if let Some((ordinal, _)) = before.iter().find(|known| !copies.contains_key(known)) {
             let ledger = world.ledger.lock().unwrap();
-            let promised = ledger.acknowledged.iter().filter(|(_, at)| world.required || **at < calm_until);
+            let promised = ledger.acknowledged.iter().filter(|(_, at)| world.mode.keeps_commits() || **at < calm_until);
             let promised: BTreeSet<u64> = promised.map(|(id, _)| *id).collect();
             if !copies.values().any(|copy| copy.lock().unwrap().ids().is_superset(&promised)) {
                 let left = copies.len();

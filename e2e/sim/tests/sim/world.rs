@@ -28,6 +28,7 @@ use crate::{
     old_volumes::Past,
     postgres::Postgres,
     random::Random,
+    run::Mode,
     scope::{Node, elapsed},
     slowness::Slowness,
     store::{is_deleted, name_of},
@@ -81,8 +82,7 @@ pub(crate) struct World {
     pub(crate) archive: Archive,
     pub(crate) folder: TempDir,
     pub(crate) mutant: Mutant,
-    /// What was acknowledged must not be lost.
-    pub(crate) required: bool,
+    pub(crate) mode: Mode,
     pub(crate) ledger: Mutex<Ledger>,
     pub(crate) violations: Mutex<Vec<String>>,
     pub(crate) remarks: Mutex<Vec<String>>,
@@ -123,7 +123,7 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) fn new(seed: u64, mutant: Mutant, required: bool) -> Arc<Self> {
+    pub(crate) fn new(seed: u64, mutant: Mutant, mode: Mode) -> Arc<Self> {
         Arc::new(Self {
             random: Random::new(seed),
             net: Net::new(),
@@ -131,7 +131,7 @@ impl World {
             archive: Archive::default(),
             folder: make_folder(),
             mutant,
-            required,
+            mode,
             ledger: Mutex::default(),
             violations: Mutex::default(),
             remarks: Mutex::default(),
@@ -293,12 +293,25 @@ impl World {
             volume.local().is_some_and(|local| local.member == newest_member)
                 && volume.data().is_some_and(|data| data.ids().contains(&id))
         });
-        let node = self.running().iter().find(|i| i.pod == pod).map(|i| i.scope.node);
-        let thawed = node.and_then(|node| self.thawed_at.lock().unwrap().get(&node).copied());
-        let just_thawed = thawed.is_some_and(|at| elapsed().saturating_sub(at) < AFTER_THAW);
-        if !kept && (self.required || !just_thawed) {
+        if !kept && (self.mode.keeps_commits() || !self.has_just_thawed(pod)) {
             self.violate(format!("I2: {pod} acknowledges {id} in term {term} after term {newest_term} has begun to"));
         }
+    }
+
+    /// A primary of `term` has answered a read (I25).
+    pub(crate) fn check_read(&self, term: Term, pod: &str) {
+        let newest = self.acknowledged.lock().unwrap().by_term.keys().next_back().copied();
+        let Some(newest) = newest.filter(|newest| *newest > term) else { return };
+        if self.mode != Mode::Required && !self.has_just_thawed(pod) {
+            self.violate(format!("I25: {pod} answers a read in term {term} after term {newest} has begun to commit"));
+        }
+    }
+
+    /// Its fence could not strike while its node stood still.
+    fn has_just_thawed(&self, pod: &str) -> bool {
+        let node = self.running().iter().find(|i| i.pod == pod).map(|i| i.scope.node);
+        let thawed = node.and_then(|node| self.thawed_at.lock().unwrap().get(&node).copied());
+        thawed.is_some_and(|at| elapsed().saturating_sub(at) < AFTER_THAW)
     }
 
     /// Somebody wrote to the API server (I10).

@@ -12,6 +12,7 @@ use pgherd_core::{
     agent_api::UpstreamSilence,
     cluster::{
         absence::{BRIEF_ABSENCE_MS, LONG_ABSENCE_MS, StreamMeter, StreamingSample},
+        lateness::LatenessMeter,
         mark::{Mark, NewCommits},
         register::{MemberId, Position, Term},
         wal_rate::WalRate,
@@ -96,6 +97,7 @@ pub struct Server {
     diverged: AtomicBool,
     mark: Mutex<Option<Mark>>,
     stream_meter: Mutex<StreamMeter>,
+    lateness: Mutex<LatenessMeter>,
     has_seen_primary: AtomicBool,
     is_handing_over: AtomicBool,
 }
@@ -124,6 +126,7 @@ impl Server {
             diverged: AtomicBool::new(false),
             mark: Mutex::default(),
             stream_meter: Mutex::default(),
+            lateness: Mutex::default(),
             has_seen_primary: AtomicBool::new(false),
             is_handing_over: AtomicBool::new(false),
         }
@@ -249,6 +252,14 @@ impl Server {
         let (flushed, next_xid) = (Some(flushed), sample.next_xid);
         let next = Mark { term, flushed, acknowledged, streamed, overdue, committed, next_xid, ..Mark::default() };
         *lock(&self.mark) = Some(last.map_or(next, |last| last.followed_by(next)));
+    }
+
+    /// Takes in a sample, and returns the replicas that are too slow for commits to wait for them.
+    pub fn note_lateness(&self, sample: &Sample) -> Vec<MemberId> {
+        if sample.in_recovery {
+            return Vec::new();
+        }
+        lock(&self.lateness).note(sample.at.0 / 1_000_000, sample.received, &sample.standbys)
     }
 
     /// Since this agent started, its server has been the primary or has streamed from one. Before that, nothing shows that the volume

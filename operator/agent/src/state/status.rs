@@ -50,7 +50,10 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         agent.server.note_mark(term, agent.lease.known_mark(), history, sample, is_stalled);
     }
     let receiver = sample.receiver.as_ref().map(|receiver| build_receiver(agent, receiver));
-    let quorum = agent.server.quorum();
+    let (quorum, late_replicas) = (agent.server.quorum(), agent.server.note_lateness(sample));
+    if late_replicas != agent.board.status().health.late_replicas {
+        tracing::info!(members = ?late_replicas, "the list of replicas that take too long to flush WAL has changed");
+    }
     let altered = observe_altered_settings(&agent.layout);
     let outdated = find_outdated(
         &sample.pending_restart,
@@ -93,6 +96,7 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         status.receiver = receiver;
         status.silence = agent.server.silence();
         status.standbys.clone_from(&sample.standbys);
+        status.health.late_replicas = late_replicas;
         status.applied_quorum = applied;
         status.altered_parameters = altered;
         status.health.slots = slots;
@@ -135,6 +139,7 @@ pub fn show_silence(board: &Board) {
         status.receiver = None;
         status.silence = None;
         status.standbys.clear();
+        status.health.late_replicas.clear();
         status.applied_quorum = None;
         status.pending_restart.clear();
         status.raised_parameters.clear();

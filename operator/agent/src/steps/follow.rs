@@ -60,6 +60,8 @@ pub async fn stop_to_listen(agent: &Agent) -> bool {
         return false;
     }
     tracing::info!("restarting this former primary, so that it opens its port");
+    agent.board.set_phase(Phase::Stopped, "it restarts to open its port");
+    super::stop::await_dismissal(agent).await;
     agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
     agent.wake.notify_one();

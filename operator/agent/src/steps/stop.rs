@@ -5,6 +5,7 @@ use std::time::Duration;
 use pgherd_core::{
     agent_api::{Phase, WorkKind},
     cluster::{
+        admission::serves_without,
         mark::Mark,
         register::{Position, Register, Term},
         switchover::may_cut_stop_short,
@@ -40,6 +41,8 @@ const ROUTES_CHANGE_AFTER_DELETION: Duration = Duration::from_millis(1_600);
 const POOLERS_PAUSE: Duration = Duration::from_secs(2);
 /// The last check is repeated if the poolers have taken longer than this.
 const CHECK_HOLDS: Duration = Duration::from_millis(100);
+/// A replica that commits wait for delays its stop by at most so long. The kubelet grants two seconds to a pod that is deleted by force.
+const DISMISSAL: Duration = Duration::from_millis(1_500);
 /// The API server must answer the last check within this time.
 const LAST_CHECK: Duration = Duration::from_secs(4);
 /// Most nodes know of a change of a Service after so long. For the others, the former primary then starts with a closed port.
@@ -222,9 +225,23 @@ async fn stay_down(agent: &Agent, term: Term, why: &str) {
 
 /// Not where the new primary waits for what this one acknowledges, where this one goes on with other data, or where it has no successor.
 fn is_spared(agent: &Agent) -> bool {
-    let seen = agent.lease.register.borrow();
-    let register = seen.as_ref().map(|seen| &seen.lease.register);
-    register.is_some_and(|register| has_successor(register) && register.can_spare_holder())
+    let may_write_alone = agent.config().may_write_alone;
+    agent.lease.known().is_some_and(|register| has_successor(&register) && register.can_spare_holder(may_write_alone))
+}
+
+/// Before a replica stops on purpose, it gives the operator a moment to let commits go on without it. Its status must show the stop.
+pub(super) async fn await_dismissal(agent: &Agent) {
+    let is_streaming = agent.board.status().receiver.is_some_and(|receiver| receiver.streaming);
+    if !agent.config().may_write_alone || !is_streaming {
+        return;
+    }
+    let mut register = agent.lease.register.subscribe();
+    let is_needed =
+        |register: &Register| !register.state().is_term_over() && !serves_without(register, &agent.identity.pod);
+    let is_dismissed = |seen: &Option<Seen>| seen.as_ref().is_none_or(|seen| !is_needed(&seen.lease.register));
+    if timeout(DISMISSAL, async { register.wait_for(is_dismissed).await.map(drop) }).await.is_err() {
+        tracing::info!("commits still wait for this replica, but it stops now");
+    }
 }
 
 /// A replica is to go on with the same data. That is not so after a retirement, a restore or an upgrade.
@@ -233,7 +250,7 @@ fn has_successor(register: &Register) -> bool {
 }
 
 /// The pod ends: as [`hand_over`] for a primary, which then archives what PostgreSQL did not: there may be nobody else who
-/// has it. A replica just stops.
+/// has it. A replica stops as soon as commits can do without it.
 ///
 /// Until the nodes lead to the successor they lead to this pod, and a pod that is there refuses a client at once. One that is gone
 /// does not answer, and the client tries again after a second.
@@ -249,6 +266,7 @@ pub async fn shut_down(agent: &Agent) {
     if tenure.is_some() && is_open && is_spared(agent) {
         serve_until(agent, began + ROUTES_CHANGE_AFTER_DELETION).await;
     }
+    await_dismissal(agent).await;
     let limit = agent.timeouts.pod_end.saturating_sub(began.elapsed());
     let mode = if tenure.is_some() && agent.config().outside_replica.is_some() {
         StopMode::ForOutsideReplica
@@ -345,8 +363,9 @@ async fn keep_excusing(agent: &Agent) {
 async fn stop_cleanly(agent: &Agent, why: &str, mode: StopMode, limit: Duration) -> Option<ControlData> {
     let tenure = *agent.lease.tenure.borrow();
     let known = agent.lease.known().zip(agent.server.last_sample()).filter(|_| tenure.is_some());
-    let is_replaceable = known
-        .is_some_and(|(register, sample)| has_successor(&register) && may_cut_stop_short(&register, &sample.standbys));
+    let is_replaceable = known.is_some_and(|(register, sample)| {
+        has_successor(&register) && may_cut_stop_short(&register, &sample.standbys, agent.config().may_write_alone)
+    });
     let status = agent.board.status();
     if status.admits_clients && status.is_primary && status.slowness.is_none() {
         agent.board.note_clean_stop();

@@ -15,6 +15,7 @@ pub mod settle;
 mod stall;
 pub mod standby;
 mod unusable;
+pub mod voters;
 
 use pgherd_core::{
     agent_api::{Phase, SealReport, WorkKind},
@@ -22,13 +23,14 @@ use pgherd_core::{
         election::{ElectionRules, Obstacle},
         failover::{FailoverInput, Step, decide_step},
         force::parse_force,
+        mode::Mode,
         register::{LeaseView, Register},
         suspicion::SuspicionReason,
         transitions::{register_continued, register_regranted},
         view::ClusterView,
     },
 };
-use pgherd_crds::{Reason, names};
+use pgherd_crds::{Reason, names, v1alpha1::postgres_cluster::SynchronousMode};
 
 pub use self::{
     memory::{AwaitedWinner, Memory},
@@ -62,7 +64,12 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     let mut plan = Plan { replicas: decide_replicas(cluster, observed), requeue_after_ms: POLL_MS, ..Plan::default() };
     if let Some(stored) = &observed.register {
         memory.observe(&stored.view, observed, now);
-        plan.acks = settle::decide_wanted_acks(cluster, &observed.view_over(&stored.view.register), memory, now);
+        let input = PlanInput { cluster, observed, view: &observed.view_over(&stored.view.register), now };
+        plan.voters = voters::decide_voters(&input, memory);
+        // Commits would otherwise wait for a lost replica until somebody resumes the cluster.
+        if cluster.suspended && plan.voters.is_some() && cluster.instances > 0 {
+            settle::decide_voter_change(&input, &mut plan);
+        }
     }
     if cluster.suspended {
         return plan;
@@ -150,8 +157,18 @@ pub fn decide_failover_step(
 }
 
 fn build_rules(cluster: &ValidatedCluster, lease: &LeaseView) -> ElectionRules {
-    let lacks_store = cluster.store.is_none();
-    ElectionRules { last: lease.position, max_lag: cluster.failover_max_lag, lacks_store, ..ElectionRules::default() }
+    let (mode, max_lag, lacks_store) = (find_mode(cluster), cluster.failover_max_lag, cluster.store.is_none());
+    ElectionRules { mode, last: lease.position, max_lag, lacks_store, ..ElectionRules::default() }
+}
+
+/// `synchronous.mode`, as the decisions know it.
+#[must_use]
+pub fn find_mode(cluster: &ValidatedCluster) -> Mode {
+    match cluster.synchronous_mode {
+        SynchronousMode::Off => Mode::Off,
+        SynchronousMode::Preferred => Mode::Preferred,
+        SynchronousMode::Required => Mode::Required,
+    }
 }
 
 fn plan_step(input: &PlanInput<'_>, step: Step, plan: &mut Plan) {
@@ -169,7 +186,8 @@ fn plan_step(input: &PlanInput<'_>, step: Step, plan: &mut Plan) {
         Step::Regrant { pod, pod_uid, reason } => {
             plan.note = Some(format!("{reason}; {pod} gets the primary role again"));
             let grant = if input.cluster.instances == 1 { register_continued } else { register_regranted };
-            let register = Box::new(grant(input.view.register, &pod, &pod_uid));
+            let register = grant(input.view.register, &pod, &pod_uid);
+            let register = Box::new(voters::fit_to_followers(input.cluster, observed, register));
             plan.action = Action::Change { register, kind: ChangeKind::Regrant };
         }
         Step::Stranded { missing, obstacle, why, recheck_after_ms } => {

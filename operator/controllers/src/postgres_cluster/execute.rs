@@ -226,10 +226,11 @@ impl Round<'_> {
     async fn change(&mut self, register: &Register, kind: ChangeKind) -> Result<(), ExecuteError> {
         let Some(stored) = &self.observed.register else { return Ok(()) };
         let written = match kind {
-            // Whether a barrier has passed was said of this very version: voters that left and came back meanwhile leave
+            // What the primary has done with a pending set was said of this very version: voters that left and came back meanwhile leave
             // the same content behind.
-            // And a holder is lost only while it has not renewed.
-            ChangeKind::Voters | ChangeKind::GiveUp => self.replace_exactly(stored, register).await?,
+            ChangeKind::Voters if stored.view.register.pending.is_some() => self.replace_exactly(stored, register).await?,
+            // A holder is lost only while it has not renewed.
+            ChangeKind::GiveUp => self.replace_exactly(stored, register).await?,
             _ => self.replace_if_same(&stored.view.register, register).await?,
         };
         if written.is_none() {

@@ -1,5 +1,6 @@
 //! A cluster in which all is well is idle: its next round comes when something changes, not a second later. Watches show changes of its objects,
-//! and its agents say when they change. Silence shows as a renewal of the Lease, or an agent's heartbeat, that does not come.
+//! and its agents say when they change. Silence shows as a renewal of the Lease, or an agent's heartbeat, that does not come. Commits that wait
+//! for a lost replica show as a change of the primary's status.
 //!
 //! This module decides nothing. A change that it misses waits for the round that comes twice a minute anyway, and costs no request.
 
@@ -13,7 +14,7 @@ use pgherd_core::{
     agent_api::HEARTBEAT,
     cluster::{observation::Observation, register::Register},
 };
-use pgherd_crds::{PostgresCluster, PostgresClusterStatus, v1alpha1::postgres_cluster::SynchronousMode};
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus};
 use pgherd_protocol::lease::StoredRegister;
 use tokio::{
     sync::watch,
@@ -39,8 +40,6 @@ const AWAKE_MS: u64 = 5_000;
 /// The figures in metrics are renewed this often, in milliseconds.
 const LONGEST_MS: u64 = 30_000;
 const POLL: Duration = Duration::from_millis(POLL_MS);
-/// An agent that is polled answers within this time. If it was only slow, that costs a round.
-const POLL_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// What a round found, and what has to stay so.
 #[derive(Debug)]
@@ -51,8 +50,6 @@ pub struct Idle {
     /// With the digests of their statuses.
     agents: Vec<(AgentAddress, u64)>,
     primary_node: Option<String>,
-    /// In mode `Preferred` commits wait until a lost replica is noticed, so a heartbeat is too seldom.
-    polls: bool,
 }
 
 impl Idle {
@@ -66,7 +63,6 @@ impl Idle {
             renewed_within_ms: cluster.timings.renew_ms * 3 / 2,
             agents: agents.collect::<Option<_>>()?,
             primary_node: observed.holder_pod().and_then(|pod| pod.node.clone()),
-            polls: cluster.synchronous_mode == SynchronousMode::Preferred,
         })
     }
 
@@ -106,12 +102,7 @@ impl Idle {
     }
 
     async fn await_heartbeat(&self, client: &AgentClient, agent: &AgentAddress, known: u64) -> Result<(), ()> {
-        let digest = if self.polls {
-            sleep(POLL).await;
-            timeout(POLL_TIMEOUT, client.status(agent)).await.ok().and_then(|status| status.ok()?.digest)
-        } else {
-            client.await_change(agent, known).await.ok()
-        };
+        let digest = client.await_change(agent, known).await.ok();
         // The round asks again, and says what is wrong.
         if digest == Some(known) { Ok(()) } else { Err(()) }
     }
@@ -216,7 +207,7 @@ mod tests {
 
     fn idle(digest: u64) -> Idle {
         let agents = vec![(AgentAddress::new("shop", "web", "shop-0", Ipv4Addr::LOCALHOST.into()), digest)];
-        Idle { register: None, renewed_within_ms: 0, agents, primary_node: None, polls: false }
+        Idle { register: None, renewed_within_ms: 0, agents, primary_node: None }
     }
 
     #[test]

@@ -46,6 +46,8 @@ pub(crate) fn validated(spec: &str) -> ValidatedCluster {
 
 /// Three instances and nothing else.
 pub(crate) const MINIMAL: &str = "{instances: 3, storage: {size: 10Gi}}";
+/// The same, and commits wait for no replica.
+pub(crate) const OFF: &str = "{instances: 3, storage: {size: 10Gi}, synchronous: {mode: 'Off'}}";
 
 /// A standby of two instances, with this value of `target.standby`.
 pub(crate) fn standby(value: &str) -> String {

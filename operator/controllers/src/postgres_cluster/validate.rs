@@ -271,7 +271,9 @@ pub fn refuse_unread(
 }
 
 fn validate_synchronous(spec: &PostgresClusterSpec, problems: &mut Problems) -> (u32, SynchronousMode) {
-    let Some(synchronous) = &spec.synchronous else { return (0, SynchronousMode::Off) };
+    let Some(synchronous) = &spec.synchronous else {
+        return (u32::from(spec.instances != 1), SynchronousMode::Preferred);
+    };
     let replicas = synchronous.replicas.unwrap_or(1);
     match synchronous.mode {
         SynchronousMode::Off => (0, SynchronousMode::Off),

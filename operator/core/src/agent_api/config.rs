@@ -238,6 +238,9 @@ pub struct InstanceConfig {
     /// `spec.backup.restoreOnCreate`. It is no variant of `bootstrap`, because earlier agents could not parse one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume: Option<ResumeConfig>,
+    /// `synchronous.mode` is `Preferred`: the operator lets a primary write without the replicas that are not there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_write_alone: bool,
     /// The first database may begin empty only if the store is proven to have no backup under the cluster's name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub guards_empty_start: bool,
@@ -327,6 +330,7 @@ impl InstanceConfig {
             size: InstanceSize::default(),
             bootstrap,
             resume: None,
+            may_write_alone: false,
             guards_empty_start: false,
             origin: None,
             dismissal: None,

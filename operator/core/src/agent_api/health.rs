@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::postgres::processor::OtherProcessor;
+use crate::{cluster::register::MemberId, postgres::processor::OtherProcessor};
 
 /// A lag below this many milliseconds is reported as no lag, so that a busy cluster does not change its status all the time.
 pub const NOTICEABLE_LAG_MS: u64 = 5_000;
@@ -22,6 +22,9 @@ pub struct Health {
     /// On a replica: why PostgreSQL admits no session, although its data is consistent and it replays WAL.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lockout: Option<Lockout>,
+    /// On a primary: the replicas that are connected, but [too slow](crate::cluster::lateness) for commits to wait for them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub late_replicas: Vec<MemberId>,
     /// On a sealed replica: it replays WAL from the archive, and reports its position afterwards.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_catching_up: bool,

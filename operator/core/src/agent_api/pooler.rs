@@ -69,6 +69,9 @@ pub struct PoolerConfig {
     /// How many pods share PostgreSQL's connections. An operator up to 0.10.0 does not say that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instances: Option<u32>,
+    /// How many instances of PostgreSQL the cluster has.
+    #[serde(default)]
+    pub servers: u32,
     /// Those of PostgreSQL, so that a pooler notices a dead client as soon as PostgreSQL would.
     #[serde(default)]
     pub keepalives: Keepalives,

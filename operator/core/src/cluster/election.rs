@@ -3,8 +3,10 @@
 //!
 //! The safety argument: a commit was acknowledged when W of N voters had
 //! flushed it, so with R sealed voters and R + W > N one of them has it, and the furthest of them has every such commit.
-//! After a clean stop one voter is enough, if it has the primary's last record. That argument trusts each member to have
-//! what it once had, so the winner must pass [`super::gate`] too.
+//! After a clean stop one voter is enough, if it has the primary's last record. While commits wait for no replica, only the primary's own
+//! WAL proves a successor. These arguments trust each member to have what it once had, so the winner must pass [`super::gate`] too.
+
+mod verdicts;
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -14,7 +16,9 @@ use crate::{
         absence::Absence,
         catch_up::has_every_commit,
         divergence::sort,
+        former_primary::explain_lone_commits,
         gate::Shortfall,
+        mode::Mode,
         promotions::came_to_nothing,
         quorum::{Unproven, find_unproven},
         register::{CandidateVerdict, CompletedRestore, MemberId, Position, Register, Voter},
@@ -28,9 +32,11 @@ use crate::{
     quantity::render_bytes,
 };
 
-/// What an election without a quorum (W = 0) goes by.
+/// What an election goes by while commits wait for no replica.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ElectionRules {
+    /// Whether commits may be lost.
+    pub mode: Mode,
     /// The last position that the primary wrote beside the register.
     pub last: Position,
     /// `failover.maxLag` in bytes: nobody further behind `last.flushed` is promoted without a quorum. None for no bound.
@@ -86,15 +92,21 @@ pub enum Election {
 ///
 /// With a promise in force (the committed W is above 0) only registered voters, the former holder and its predecessor stand, and R + W >
 /// N must hold for the committed and for the pending set, unless the former holder answered: it has everything, and it
-/// wins where the voters alone can't prove that they have. A pending set with W = 0 promises nothing and needs no proof.
-/// Without a promise everyone who answered may stand, as long as the furthest is within `rules.max_lag`; a holder whose claim
+/// wins where the voters alone can't prove that they have. The target of a switchover stands too, if it has the holder's last record.
+///
+/// If a set in force has W = 0, only a member that is known to have all of the holder's commits can win. Mode `Off` does not demand
+/// that: there everyone who answered may stand, as long as the furthest is within `rules.max_lag`. A holder whose claim
 /// came to nothing without an excuse stands only where nobody else does.
 ///
 /// Who may be on a branch that was left, or has missed a restore in place, counts as if it had not answered.
 #[must_use]
 pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) -> Election {
     let ballot = Ballot::count(register, reports, rules);
-    let best = if register.quorum.acks > 0 { ballot.with_quorum() } else { ballot.without_quorum(rules) };
+    let best = match register.quorum.acks {
+        _ if ballot.needs_all_of_holder => ballot.with_all_of_holder(),
+        0 => ballot.without_quorum(rules),
+        _ => ballot.with_quorum(),
+    };
     let best = best.map(|best| ballot.replace_if_stale(best));
     let (obstacle, why) = match best.map(|best| (best, ballot.witnesses.find_shortfall(best))) {
         Ok((winner, None)) => {
@@ -129,6 +141,8 @@ struct Ballot<'a> {
     excluded: Vec<(&'a SealReport, Shortfall)>,
     witnesses: Witnesses<'a>,
     is_holder_excused: bool,
+    /// See [`Mode::needs_all_of_holder`].
+    needs_all_of_holder: bool,
 }
 
 impl<'a> Ballot<'a> {
@@ -155,8 +169,19 @@ impl<'a> Ballot<'a> {
         let witnesses = Witnesses { register, mark: register.known_mark(rules.last.mark), reports: sealed.clone() };
         let excluded = sealed.iter().filter_map(|report| Some((*report, witnesses.find_exclusion(report)?))).collect();
         let (doubtful, is_holder_excused) = (Vec::new(), rules.is_holder_excused);
-        Self { register, sealed, unsealed, doubtful, discarded, excluded, witnesses, is_holder_excused }
-            .without_doubtful()
+        let needs_all_of_holder = rules.mode.needs_all_of_holder(register);
+        Self {
+            register,
+            sealed,
+            unsealed,
+            doubtful,
+            discarded,
+            excluded,
+            witnesses,
+            is_holder_excused,
+            needs_all_of_holder,
+        }
+        .without_doubtful()
     }
 
     /// Found among those that may stand without the holder, which never needs them for its own proof.
@@ -173,8 +198,8 @@ impl<'a> Ballot<'a> {
         let holder = self.find_whole_holder();
         let has_sealed = |voter: &Voter| self.sealed.iter().any(|report| report.member == voter.member);
         let has_everything = |report: &&SealReport| {
-            let is_voter = self.is_registered(report) && !self.is_holder(report);
-            is_voter && self.register.reaches_shutdown(report.term, report.history.timeline, report.reach())
+            let may_succeed = self.is_registered(report) || self.is_target(report);
+            may_succeed && !self.is_holder(report) && self.reaches_shutdown(report)
         };
         let unproven = find_unproven(self.register, has_sealed).filter(|_| !self.sealed.iter().any(has_everything));
         if let (Some(unproven), None) = (unproven, holder) {
@@ -191,6 +216,35 @@ impl<'a> Ballot<'a> {
         }
         self.furthest(&standing)
             .ok_or_else(|| "no registered voter has answered, and no other instance may become primary".to_owned())
+    }
+
+    /// The winner after a holder that may have acknowledged commits alone, or why there is none.
+    fn with_all_of_holder(&self) -> Result<&'a SealReport, String> {
+        let standing: Vec<_> = self.sealed.iter().copied().filter(|report| self.stands(report)).collect();
+        let standing = sort(self.register, &standing).on_history;
+        let complete = standing.iter().copied().filter(|report| self.is_complete(report));
+        let (idle, others): (Vec<_>, Vec<_>) = complete.partition(|report| self.is_idle(report));
+        if let Some(winner) = self.furthest(&others).or_else(|| self.furthest(&idle)) {
+            return Ok(winner);
+        }
+        let best = self.furthest(&standing).ok_or_else(|| "no member has answered".to_owned())?;
+        // The holder's volume has gone back in time, and no replica has more. The gate decides whether it has got everything back.
+        if self.witnesses.replaces_holder(best) {
+            return Ok(best);
+        }
+        Err(explain_lone_commits(self.register.holder.as_ref().map_or("", |holder| &holder.pod), &best.pod))
+    }
+
+    /// The member provably has every commit that the holder has acknowledged. An estimate proves nothing.
+    fn is_complete(&self, report: &SealReport) -> bool {
+        has_every_commit(self.register, report)
+            || self.witnesses.has_final_commit(report)
+            || self.witnesses.has_all_of_unused_term(report)
+            || self.find_whole_holder().is_some_and(|holder| covers(report, holder))
+    }
+
+    fn reaches_shutdown(&self, report: &SealReport) -> bool {
+        self.register.reaches_shutdown(report.term, report.history.timeline, report.reach())
     }
 
     /// The winner without a quorum, or why there is none.
@@ -257,9 +311,8 @@ impl<'a> Ballot<'a> {
     /// How many bytes of WAL the winner may lack. That is 0 only with proof, and None if a witness could not be asked.
     fn estimate_loss(&self, winner: &SealReport, last: Position) -> Option<u64> {
         let register = self.register;
-        // A pending set with W = 0 is applied by the primary before it is committed: then commits waited for nobody.
-        let promised = register.quorum.acks > 0 && register.quorum_to_apply().acks > 0;
-        let has_everything = promised
+        let has_everything = register.every_commit_waits()
+            || (self.needs_all_of_holder && self.is_complete(winner))
             || has_every_commit(register, winner)
             || self.witnesses.has_final_commit(winner)
             || self.has_all_of_holder(winner, last);
@@ -283,7 +336,7 @@ impl<'a> Ballot<'a> {
         // A holder that has never led may itself lack commits of the primary before it.
         let has_led = !came_to_nothing(self.register, &holder.member, holder.history.timeline);
         let is_complete = has_led || (self.is_holder_excused && holder.reach() >= last.limit);
-        is_complete && matches!(compare(holder, winner), Relation::Same | Relation::Behind { .. })
+        is_complete && covers(winner, holder)
     }
 
     /// Says so if all members that have answered have missed a restore in place.
@@ -304,8 +357,12 @@ impl<'a> Ballot<'a> {
 
     fn stands(&self, report: &SealReport) -> bool {
         let is_predecessor = self.register.predecessor.as_ref().is_some_and(|former| former.member == report.member);
-        let is_eligible =
-            self.register.quorum.acks == 0 || self.is_registered(report) || self.is_holder(report) || is_predecessor;
+        let needs_no_quorum = self.register.quorum.acks == 0 || self.needs_all_of_holder;
+        let is_eligible = needs_no_quorum
+            || self.is_registered(report)
+            || self.is_holder(report)
+            || is_predecessor
+            || (self.is_target(report) && self.reaches_shutdown(report));
         is_eligible && self.find_exclusion(report).is_none()
     }
 
@@ -341,89 +398,6 @@ impl<'a> Ballot<'a> {
             doubt.concat()
         )
     }
-
-    /// What became of everyone.
-    fn verdicts(&self, winner: Option<&SealReport>) -> Vec<CandidateVerdict> {
-        let (first, rest): (Vec<&SealReport>, Vec<&SealReport>) =
-            self.sealed.iter().copied().partition(|report| Some(*report) == winner);
-        let sealed = first.into_iter().chain(rest).map(|report| (report, self.why_sealed(report, winner)));
-        let unsealed = self.unsealed.iter().map(|report| {
-            (*report, format!("promised term {} instead of {}", report.sealed_term, self.register.seal_term))
-        });
-        let doubtful = self.doubtful.iter().map(|report| (*report, why_doubtful(report)));
-        let discarded = self.discarded.iter();
-        let discarded = discarded
-            .map(|(report, restore)| (*report, format!("has the data from before the restore {}", restore.id)));
-        let uncounted: Vec<_> = doubtful.chain(discarded).chain(unsealed).collect();
-        let mute = |voter: &Voter| uncounted.iter().all(|(report, _)| report.member != voter.member);
-        let silent: Vec<Voter> = self.missing().into_iter().filter(mute).collect();
-        let silent = silent.into_iter().map(|voter| {
-            let copied = self.sealed.iter().any(|report| report.pod == voter.pod);
-            let why =
-                if copied { "its registered data directory was replaced by a new copy" } else { "did not answer" };
-            CandidateVerdict { pod: voter.pod, timeline: None, lsn: None, why: why.to_owned() }
-        });
-        let answered = sealed.chain(uncounted).map(|(report, why)| CandidateVerdict {
-            pod: report.pod.clone(),
-            timeline: Some(report.history.timeline),
-            lsn: Some(report.reach()),
-            why,
-        });
-        answered.chain(silent).collect()
-    }
-
-    fn why_sealed(&self, report: &SealReport, winner: Option<&SealReport>) -> String {
-        if let Some(shortfall) = self.find_exclusion(report) {
-            return shortfall.to_string();
-        }
-        if !self.stands(report) {
-            return "not a registered voter: it may miss acknowledged commits".to_owned();
-        }
-        let Some(winner) = winner else {
-            let shortfall = self.witnesses.find_shortfall(report);
-            return shortfall.map_or_else(|| "answered and could become primary".to_owned(), |it| it.to_string());
-        };
-        if self.is_idle(report) {
-            let term = self.register.term;
-            return if report == winner {
-                format!(
-                    "chosen again because no other instance is eligible, though it did not become primary in term {term}"
-                )
-            } else {
-                format!("did not become primary in term {term}, and {} can be chosen instead", winner.pod)
-            };
-        }
-        if report == winner {
-            let alone = self.sealed.iter().filter(|other| self.stands(other)).count() == 1;
-            let is_passed = self.sealed.iter().any(|other| matches!(compare(other, winner), Relation::Ahead { .. }));
-            let why = match (alone, is_passed) {
-                (true, _) => "the only candidate that answered",
-                (false, true) => "the most advanced of those that can be chosen",
-                (false, false) => "furthest ahead",
-            };
-            return why.to_owned();
-        }
-        match compare(report, winner) {
-            Relation::Ahead { bytes } | Relation::Behind { bytes }
-                if self.is_holder(report) && self.register.every_commit_waits() =>
-            {
-                format!("the former primary, {} apart; the voters can decide without it", render_bytes(bytes))
-            }
-            Relation::Same if self.is_target(winner) => {
-                format!("level with {}, which the switchover asks for", winner.pod)
-            }
-            Relation::Same => format!("level with {}, which comes first by its name", winner.pod),
-            Relation::Behind { bytes: 0 } => format!("level with {}, but on an older timeline", winner.pod),
-            Relation::Behind { bytes } => format!("{} behind {}", render_bytes(bytes), winner.pod),
-            Relation::Diverged { at } => format!("left the history of {} at {at}", winner.pod),
-            Relation::Ahead { .. } => {
-                format!(
-                    "on an abandoned timeline: its timeline {} is not that of term {}",
-                    report.history.timeline.0, self.register.term
-                )
-            }
-        }
-    }
 }
 
 /// The order of candidates on one history, the greatest wins: the timeline, how far it reaches; then anyone before the
@@ -439,6 +413,11 @@ fn rank<'a>(register: &Register, report: &'a SealReport) -> Rank<'a> {
 
 fn compare(report: &SealReport, other: &SealReport) -> Relation {
     report.history.compare(report.reach(), &other.history, other.reach())
+}
+
+/// `report` has all the WAL that `other` has.
+fn covers(report: &SealReport, other: &SealReport) -> bool {
+    matches!(compare(other, report), Relation::Same | Relation::Behind { .. })
 }
 
 fn why_doubtful(report: &SealReport) -> String {

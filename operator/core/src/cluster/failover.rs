@@ -2,7 +2,7 @@
 //! that the steps write are made in [`super::transitions`].
 
 use super::{
-    former_primary::{Undecided, is_holder_excused},
+    former_primary::{Undecided, is_expected_back, is_holder_excused},
     observation::Observation,
     suspicion::{Suspicion, SuspicionReason, decide_suspicion},
     view::ClusterView,
@@ -30,7 +30,7 @@ pub struct FailoverInput<'a> {
     pub timings: &'a Timings,
     /// The user's `failover.delay` in milliseconds.
     pub delay_ms: u64,
-    /// For an election without a quorum.
+    /// The mode, and what an election without a quorum goes by.
     pub rules: ElectionRules,
     /// For how many milliseconds this failover has lasted.
     pub waited_ms: u64,
@@ -127,7 +127,7 @@ pub fn decide_step(input: &FailoverInput<'_>) -> Step {
     if register.is_sealing() {
         return decide_sealed(input);
     }
-    match decide_suspicion(input.view, input.observation, input.timings, input.delay_ms) {
+    match decide_suspicion(input.view, input.observation, input.timings, input.delay_ms, input.rules.mode) {
         Suspicion::Suspect { reason, detect_ms } => {
             Step::Seal { unroute: holder.pod.clone(), term: register.term.next(), reason, detect_ms }
         }
@@ -161,19 +161,28 @@ fn decide_sealed(input: &FailoverInput<'_>) -> Step {
         let why = format!("{} replays the commits that the WAL archive has, before it can be elected", status.pod);
         return Step::Wait { why, recheck_after_ms: Some(0) };
     }
+    let (view, waited_ms) = (input.view, input.waited_ms);
+    let (needs_holder, holder) = (rules.mode.needs_all_of_holder(register), Vec::from_iter(register.holder_as_voter()));
     let (winner, candidates, possible_loss_bytes) = match election {
         Election::Winner { winner, candidates, possible_loss_bytes } => (winner, candidates, possible_loss_bytes),
+        Election::Blocked { obstacle: Obstacle::QuorumMissing, why, candidates, .. } if needs_holder => {
+            // Nobody has to act while the former primary is on its way back.
+            let obstacle = if is_expected_back(view, waited_ms) {
+                Obstacle::FormerPrimaryAwaited
+            } else {
+                Obstacle::QuorumMissing
+            };
+            return Step::Blocked { obstacle, missing: holder, why, candidates };
+        }
         Election::Blocked { obstacle, missing, why, candidates } => {
             return Step::Blocked { obstacle, missing, why, candidates };
         }
     };
-    let (view, waited_ms) = (input.view, input.waited_ms);
-    if let Some((obstacle, why)) =
-        (Undecided { view, reports: seals, winner: &winner, rules, waited_ms }).find_obstacle()
+    if !needs_holder
+        && let Some((obstacle, why)) =
+            (Undecided { view, reports: seals, winner: &winner, rules, waited_ms }).find_obstacle()
     {
-        let holder = register.holder.iter();
-        let missing = holder.filter_map(|it| Some(Voter { member: it.member.clone()?, pod: it.pod.clone() })).collect();
-        return Step::Blocked { obstacle, missing, why, candidates };
+        return Step::Blocked { obstacle, missing: holder, why, candidates };
     }
     match pods.get(winner.pod.as_str()) {
         Some(view) => Step::Claim {

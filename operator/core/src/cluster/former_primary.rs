@@ -2,7 +2,8 @@
 //! commits, so the election waits for it for a bounded time, and passes over it only if it has tried to serve and has failed. Pure.
 //!
 //! A replica that was streaming never waits for a primary that has only fallen silent, or that can't start: writes must go on. A replica
-//! that was absent gets no such benefit, and its wait has no deadline.
+//! that was absent gets no such benefit, and its wait has no deadline. All that is for mode `Off`. The other modes promote no replica
+//! without a proof, so they only ask here whether a person has to act.
 
 use jiff::Timestamp;
 
@@ -114,8 +115,7 @@ impl Undecided<'_> {
         let last = self.rules.last;
         let is_behind = lacks_term || find_reach_of_commits(register, last, winner) < last.flushed;
         let is_deleted = self.view.holder_pod().is_none();
-        let is_restarting = register.failover.as_ref().is_some_and(|note| note.is_restarting);
-        let is_expected = answer.is_some() || register.released || is_restarting || (is_deleted && is_behind);
+        let is_expected = has_given_sign(register, answer) || (is_deleted && is_behind);
         let (bound_ms, lacks, bound) = if is_behind {
             (CERTAIN_LOSS_WAIT_MS, "lacks", "five minutes")
         } else {
@@ -131,6 +131,27 @@ impl Undecided<'_> {
             )
         })
     }
+}
+
+/// The former primary is likely to return by itself, and has not been awaited for long.
+pub(super) fn is_expected_back(view: &ClusterView<'_>, waited_ms: u64) -> bool {
+    let register = view.register;
+    let answer = register.holder.as_ref().and_then(|holder| view.pods.get(holder.pod.as_str())?.status);
+    can_return(register, answer) && has_given_sign(register, answer) && waited_ms < CERTAIN_LOSS_WAIT_MS
+}
+
+/// The former primary has not merely fallen silent, as it would on a lost node.
+fn has_given_sign(register: &Register, answer: Option<&InstanceStatus>) -> bool {
+    answer.is_some() || register.released || register.failover.as_ref().is_some_and(|note| note.is_restarting)
+}
+
+/// Says why `candidate`, the best of the replicas, does not succeed a primary that may have written alone.
+pub(super) fn explain_lone_commits(former: &str, candidate: &str) -> String {
+    format!(
+        "{candidate} takes no writes, because the former primary {former} may have commits that no replica has confirmed. The failover \
+         waits until {former} is back with its data. {}",
+        explain_force(candidate)
+    )
 }
 
 /// None for a register that was made anew from the volumes, because that one has no note of its failover.
@@ -192,7 +213,6 @@ fn is_full(status: &InstanceStatus) -> bool {
 /// term yet, for example because its crash recovery took long. The second excuse holds only once.
 pub(super) fn is_holder_excused(view: &ClusterView<'_>) -> bool {
     let register = view.register;
-    let has_begun = register.holder.as_ref().is_some_and(|holder| !holder.boot_nonce.is_empty());
     let had_second_chance = register.failover.as_ref().is_some_and(|note| note.again);
-    view.holder_pod().is_none() || !(has_begun || had_second_chance)
+    view.holder_pod().is_none() || !(register.is_taken_up() || had_second_chance)
 }

@@ -66,6 +66,12 @@ impl Observation {
         self.now_ms.saturating_sub(self.read_ms).saturating_sub(self.lease_since_ms)
     }
 
+    /// The Lease has changed since this pod's agent stopped answering.
+    #[must_use]
+    pub fn is_renewed_despite_silence(&self, pod: &str) -> bool {
+        self.unreachable_since_ms.get(pod).is_some_and(|since| self.lease_since_ms > *since)
+    }
+
     /// Nobody serves in the register's term: the holder said that it is down, or is fenced by now, as its Lease has not changed for `take_over_ms`.
     #[must_use]
     pub fn nobody_serves(&self, register: &Register, take_over_ms: u64) -> bool {

@@ -11,6 +11,7 @@ pub use self::{
     streaks::Streaks,
 };
 use super::{
+    mode::Mode,
     switchover::{SwitchoverInput, SwitchoverVerdict, decide_switchover},
     view::ClusterView,
 };
@@ -49,6 +50,8 @@ impl Candidate {
 pub struct ReturnInput<'a> {
     /// The register, and what the pods said.
     pub view: &'a ClusterView<'a>,
+    /// `synchronous.mode`.
+    pub mode: Mode,
     /// The replicas on preferred nodes, in the order of their ordinals.
     pub candidates: &'a [Candidate],
     /// Pods that must not become primary, each with the reason.
@@ -116,6 +119,7 @@ fn find_obstacle(input: &ReturnInput<'_>, candidate: &Candidate) -> Option<Retur
     };
     let verdict = decide_switchover(&SwitchoverInput {
         view: input.view,
+        mode: input.mode,
         target: Some(&candidate.pod),
         barred: input.barred,
         preferred: &[],

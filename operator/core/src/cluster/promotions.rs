@@ -43,9 +43,8 @@ pub fn present_promotion(register: &Register) -> Option<Promotion> {
 /// The highest timeline that the present term or an earlier one has written, or may have written.
 #[must_use]
 pub fn find_highest_timeline(register: &Register) -> Option<TimelineId> {
-    let is_taken_up = register.holder.as_ref().is_some_and(|holder| !holder.boot_nonce.is_empty());
     // The holder may have been promoted, and may have failed before the operator saw its timeline.
-    let unseen = present_promotion(register).filter(|_| is_taken_up && register.timeline.is_none());
+    let unseen = present_promotion(register).filter(|_| register.is_taken_up() && register.timeline.is_none());
     let below = unseen.and_then(|promotion| register.highest_timeline.max(Some(promotion.parent_timeline)));
     below.map(|timeline| TimelineId(timeline.0.saturating_add(1))).max(register.timeline).max(register.highest_timeline)
 }

@@ -114,7 +114,7 @@ pub fn initial_quorum(acks: u32) -> VoterSet {
 /// What to write next so that the voters become those that are there; None when nothing is to change now.
 ///
 /// Adds replicas that stream; drops members whose pod carries another member by now, whose pod is gone for good or is
-/// the holder's. Nobody is dropped for being unreachable: what it acknowledged may be nowhere else.
+/// the holder's. Nobody is dropped for being unreachable. Mode `Preferred` chooses its voters in [`super::preferred`] instead.
 ///
 /// A change that is under way is waited for, unless it can't pass its barrier as it stands (a voter of it was
 /// re-cloned or removed, too few of its voters are there or stream while another replica does, or another W is wanted): then it is
@@ -136,24 +136,39 @@ pub fn plan_voters(register: &Register, members: &Membership<'_>, desired_acks: 
         voters: kept.into_iter().chain(joining).collect::<BTreeSet<_>>().into_iter().collect(),
         acks: desired_acks,
     };
-    let Some(pending) = &register.pending else {
-        return (wanted != sorted(&register.quorum))
-            .then(|| Quorums { quorum: register.quorum.clone(), pending: Some(wanted) });
+    let is_stuck = |pending: &VoterSet| {
+        let streaming = pending.voters.iter().filter(|voter| members.streaming.contains(voter)).count();
+        shrinks || pending.acks != desired_acks || streaming < pending.acks as usize
     };
-    let streaming = pending.voters.iter().filter(|voter| members.streaming.contains(voter)).count();
-    let stuck = shrinks || pending.acks != desired_acks || streaming < pending.acks as usize;
-    (stuck && wanted != sorted(pending)).then(|| Quorums { quorum: folded(register), pending: Some(wanted) })
+    plan_set(register, wanted).filter(|_| register.pending.as_ref().is_none_or(is_stuck))
+}
+
+/// Begins the change to `wanted`, and folds a change that is under way into `quorum`. None if the primary is to apply that set already.
+#[must_use]
+pub fn plan_set(register: &Register, wanted: VoterSet) -> Option<Quorums> {
+    let wanted = sorted(&wanted);
+    (wanted != sorted(register.quorum_to_apply())).then(|| Quorums { quorum: folded(register), pending: Some(wanted) })
+}
+
+/// Whether another change may be planned. A pending set is replaced only after the primary has applied it. Otherwise the primary could
+/// report the next set from before, which would commit that set, and apply the replaced one afterwards.
+#[must_use]
+pub fn may_replace_pending(register: &Register, applied: Option<&AppliedQuorum>) -> bool {
+    register.pending.as_ref().is_none_or(|pending| applied.is_some_and(|applied| is_applied(pending, applied)))
+}
+
+fn is_applied(set: &VoterSet, applied: &AppliedQuorum) -> bool {
+    let wanted: BTreeSet<&MemberId> = set.voters.iter().map(|voter| &voter.member).collect();
+    let running: BTreeSet<&MemberId> = applied.voters.iter().filter(|name| !name.0.starts_with(NO_VOTER)).collect();
+    // With W = 0 PostgreSQL runs with an empty list, whoever the voters are.
+    applied.acks == set.acks && (set.acks == 0 || wanted == running)
 }
 
 /// The pending set committed, once the primary runs with exactly this set and its voters have passed the barrier.
 #[must_use]
 pub fn commit_pending(register: &Register, applied: &AppliedQuorum) -> Option<Quorums> {
     let pending = register.pending.as_ref()?;
-    let wanted: BTreeSet<&MemberId> = pending.voters.iter().map(|voter| &voter.member).collect();
-    let running: BTreeSet<&MemberId> = applied.voters.iter().filter(|name| !name.0.starts_with(NO_VOTER)).collect();
-    // With W = 0 PostgreSQL runs with an empty list, whoever the voters are.
-    let same = applied.acks == pending.acks && (pending.acks == 0 || wanted == running);
-    (applied.barrier_passed && same).then(|| Quorums { quorum: sorted(pending), pending: None })
+    (applied.barrier_passed && is_applied(pending, applied)).then(|| Quorums { quorum: sorted(pending), pending: None })
 }
 
 /// The sets of the register that makes `winner` the holder.
@@ -172,17 +187,13 @@ pub fn after_promotion(register: &Register, winner: &MemberId) -> Quorums {
 }
 
 /// Both sets as one that is true of every commit that either of them acknowledged: all their voters, and the smaller
-/// number of acknowledgements. A pending set without acknowledgements promised nothing and takes nothing away.
+/// number of acknowledgements. The primary applies a pending set at once, so that holds for a pending W of 0 too.
 fn folded(register: &Register) -> VoterSet {
     let Some(pending) = &register.pending else {
         return sorted(&register.quorum);
     };
     let voters: BTreeSet<Voter> = register.quorum.voters.iter().chain(&pending.voters).cloned().collect();
-    let acks = match (register.quorum.acks, pending.acks) {
-        (committed, 0) => committed,
-        (committed, pending) => committed.min(pending),
-    };
-    VoterSet { voters: voters.into_iter().collect(), acks }
+    VoterSet { voters: voters.into_iter().collect(), acks: register.quorum.acks.min(pending.acks) }
 }
 
 /// The set with its voters in order, each once.

@@ -68,7 +68,7 @@ pub enum RebuildError {
     },
 }
 
-/// Whether the instance that this [`RebuildRequest`] names may be built anew now.
+/// Whether the instance that this [`RebuildRequest`] names may be built anew, as far as the primary and the request go.
 ///
 /// # Errors
 /// [`RebuildError`] says why not.
@@ -82,6 +82,15 @@ pub fn decide_rebuild(view: &ClusterView<'_>, request: &str) -> Result<(), Rebui
     if instance.status.is_none() && !deletes_volumes {
         return Err(RebuildError::Silent(pod.to_owned()));
     }
+    Ok(())
+}
+
+/// Whether commits go on while this pod is built anew.
+///
+/// # Errors
+/// [`RebuildError::CommitsWouldWait`], or [`RebuildError::NoPrimary`].
+pub fn check_commits_go_on(view: &ClusterView<'_>, pod: &str) -> Result<(), RebuildError> {
+    let primary = find_primary(view)?;
     for set in view.register.sets() {
         let streaming = set.voters.iter().filter(|voter| sends_to(primary, Some(&voter.member)));
         let left = streaming.clone().filter(|voter| voter.pod != pod).count();

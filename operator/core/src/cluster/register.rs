@@ -403,10 +403,17 @@ impl Register {
     }
 
     /// Whether commits are acknowledged without the present holder once one of the voters has taken its place: then nobody
-    /// waits for it to come back as a standby.
+    /// waits for it to come back as a standby. `may_write_alone` says that the successor does without the voters that it lacks.
     #[must_use]
-    pub fn can_spare_holder(&self) -> bool {
-        self.sets().all(|set| u32::try_from(set.voters.len()).unwrap_or(u32::MAX) > set.acks)
+    pub fn can_spare_holder(&self, may_write_alone: bool) -> bool {
+        let needed = |set: &VoterSet| if may_write_alone { 0 } else { set.acks as usize };
+        self.sets().all(|set| set.voters.len() > needed(set))
+    }
+
+    /// The holder has begun its term. It writes its boot nonce before it starts or promotes PostgreSQL.
+    #[must_use]
+    pub fn is_taken_up(&self) -> bool {
+        self.holder.as_ref().is_some_and(|holder| !holder.boot_nonce.is_empty())
     }
 
     /// The sets in force: the committed one, and the pending one while there is one.
@@ -429,6 +436,13 @@ impl Register {
     #[must_use]
     pub fn is_holder(&self, member: &MemberId) -> bool {
         self.holder.as_ref().and_then(|holder| holder.member.as_ref()) == Some(member)
+    }
+
+    /// The holder's member and pod. None until the register knows that member.
+    #[must_use]
+    pub fn holder_as_voter(&self) -> Option<Voter> {
+        let holder = self.holder.as_ref()?;
+        Some(Voter { member: holder.member.clone()?, pod: holder.pod.clone() })
     }
 
     /// The holder has stopped cleanly, and a member that followed `term` and has WAL up to `lsn` on `timeline` has all that it wrote.

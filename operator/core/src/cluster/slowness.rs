@@ -104,6 +104,8 @@ pub fn decide_stall(input: &StallInput<'_>) -> Option<StallVerdict> {
     let can_succeed = |status: &InstanceStatus| is_healthy_replica(register, status);
     let healthy: Vec<&InstanceStatus> = view.others().filter(|status| can_succeed(status)).collect();
     let can_elect = match register.quorum.acks {
+        // Only the primary itself could prove a successor.
+        _ if input.rules.mode.needs_all_of_holder(register) => false,
         0 => healthy
             .iter()
             .any(|status| is_within_lag(status, input.rules) && !was_absent(register, status, input.rules)),

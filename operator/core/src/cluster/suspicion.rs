@@ -5,6 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    former_primary::explain_lone_commits,
+    mode::Mode,
     observation::Observation,
     view::{ClusterView, PodView},
 };
@@ -92,18 +94,20 @@ pub enum Suspicion {
 /// without those who promised, the holder is watched and keeps its label.
 ///
 /// The quick reasons (silent, pod gone) count only while every set in force has W > 0: then the seal, not the time,
-/// keeps an old primary from acknowledging. Without a quorum only the holder's own word or its Lease counts.
+/// keeps an old primary from acknowledging. Without a quorum only the holder's own word or its Lease counts. Where the successor has to
+/// await the fence, they count only from the fence on, so that a primary which returns in time keeps its role.
 #[must_use]
 pub fn decide_suspicion(
     view: &ClusterView<'_>,
     observation: &Observation,
     timings: &Timings,
     delay_ms: u64,
+    mode: Mode,
 ) -> Suspicion {
     let Some(holder) = &view.register.holder else {
         return Suspicion::None;
     };
-    let watch = HolderWatch { view, holder, observation, timings, delay_ms };
+    let watch = HolderWatch { view, holder, observation, timings, delay_ms, mode };
     match watch.reason() {
         Some((reason, _)) if watch.is_promised(reason) => watch.watch_vouched(reason),
         Some((reason, detect_ms)) if watch.is_data_in_doubt() => Suspicion::Suspect { reason, detect_ms },
@@ -121,6 +125,7 @@ struct HolderWatch<'a> {
     observation: &'a Observation,
     timings: &'a Timings,
     delay_ms: u64,
+    mode: Mode,
 }
 
 impl HolderWatch<'_> {
@@ -133,7 +138,7 @@ impl HolderWatch<'_> {
         if lease_ms >= self.take_over_ms() {
             return Some((SuspicionReason::LeaseExpired, lease_ms.max(self.replicas_silence_ms().unwrap_or(0))));
         }
-        if !self.view.can_prove(|_| true) {
+        if !self.view.can_prove(|_| true) || self.fence_left_ms() > self.observation.asked_ms {
             return None;
         }
         let silent_ms = self.observation.unreachable_ms(&self.holder.pod).unwrap_or(0);
@@ -144,6 +149,16 @@ impl HolderWatch<'_> {
         let would_help = self.view.register.stall.is_none() && self.view.can_prove(|status| status.slowness.is_none());
         let silent = would_help && silent_ms >= self.silence_needed_ms() && self.nobody_receives();
         silent.then(|| (SuspicionReason::Silent, silent_ms.max(self.replicas_silence_ms().unwrap_or(0))))
+    }
+
+    /// In how many milliseconds the fence ends a holder that does not renew, if the mode waits for that. The fence never ends one that
+    /// renews although nobody hears it, so its seal does not wait.
+    fn fence_left_ms(&self) -> u64 {
+        let may_serve = self.view.register.is_taken_up();
+        if !self.mode.awaits_fence() || !may_serve || self.observation.is_renewed_despite_silence(&self.holder.pod) {
+            return 0;
+        }
+        self.timings.fence_ms.saturating_sub(self.observation.lease_unchanged_ms())
     }
 
     /// For how many milliseconds no replica has heard from the holder. They may have watched it for longer than this observer.
@@ -247,11 +262,24 @@ impl HolderWatch<'_> {
 
     /// Those who answer could elect somebody: without a quorum anybody, with one the former holder, or enough voters without it.
     fn can_elect(&self) -> bool {
+        let register = self.view.register;
+        if self.mode.needs_all_of_holder(register) {
+            // A seal stops nothing if the holder is down or has never begun, and the election finds out whether a replica is complete.
+            return self.carrier().is_some() || register.released || !register.is_taken_up();
+        }
         let is_enough = self.view.can_elect(|_| true) || self.view.has_complete_voter();
-        self.view.register.quorum.acks == 0 || self.carrier().is_some() || is_enough
+        register.quorum.acks == 0 || self.carrier().is_some() || is_enough
     }
 
     fn wait_for_proof(&self, reason: SuspicionReason) -> Suspicion {
+        let with_data = self.view.others().filter(|status| status.member.is_some());
+        let best = with_data.max_by_key(|status| (status.history.as_ref().map(|it| it.timeline), status.received_lsn));
+        if let Some(best) = best.filter(|_| self.mode.needs_all_of_holder(self.view.register)) {
+            let why = format!("{reason}. {}", explain_lone_commits(&self.holder.pod, &best.pod));
+            let (missing, obstacle) =
+                (self.view.register.holder_as_voter().into_iter().collect(), Obstacle::QuorumMissing);
+            return Suspicion::Stranded { why, missing, obstacle, recheck_after_ms: None };
+        }
         let why = format!(
             "{reason}, and too few instances answer to be sure that they have every acknowledged commit; waiting for {}",
             self.holder.pod
@@ -322,15 +350,15 @@ impl HolderWatch<'_> {
         let unreachable_ms = self.observation.unreachable_ms(&self.holder.pod);
         let overdue_ms = self.timings.renew_ms.saturating_mul(2);
         let left = self.take_over_ms().saturating_sub(lease_ms);
+        let sooner = |quick: u64| if quick > 0 { left.min(quick) } else { left };
         let pod = &self.holder.pod;
         let (why, left) = match unreachable_ms {
             _ if self.view.holder_pod().is_none() => {
-                (format!("{pod}, the primary's pod, does not exist any more"), left)
+                (format!("{pod}, the primary's pod, does not exist any more"), sooner(self.fence_left_ms()))
             }
             Some(ms) => {
-                let quick = self.silence_left_ms(ms).max(self.hearing_left_ms());
-                let left = if quick > 0 { left.min(quick) } else { left };
-                (format!("{pod} has not answered for {ms} ms"), left)
+                let quick = self.silence_left_ms(ms).max(self.hearing_left_ms()).max(self.fence_left_ms());
+                (format!("{pod} has not answered for {ms} ms"), sooner(quick))
             }
             None if lease_ms > overdue_ms => (format!("{pod} has not renewed its Lease for {lease_ms} ms"), left),
             None => return Suspicion::None,

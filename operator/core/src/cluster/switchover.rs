@@ -9,6 +9,7 @@ use crate::{
     agent_api::{InstanceStatus, Phase, Standby, Warming},
     cluster::{
         election::pod_order,
+        mode::Mode,
         quorum::{Unproven, find_unproven},
         register::{Holder, MemberId, Register, Voter, VoterSet},
     },
@@ -91,6 +92,8 @@ impl fmt::Display for SwitchoverCause {
 pub struct SwitchoverInput<'a> {
     /// The register, and what the pods said.
     pub view: &'a ClusterView<'a>,
+    /// `synchronous.mode`.
+    pub mode: Mode,
     /// The pod that is asked for; None for whoever is best.
     pub target: Option<&'a str>,
     /// Pods that must not become primary, each with the reason.
@@ -178,11 +181,13 @@ pub fn find_awaited_warming(
 /// Whether a slow stop of the holder may be cut short: the voters among its `standbys` have every commit, can elect a successor, and can
 /// acknowledge its commits. Otherwise they would have to wait for the holder's crash recovery, which takes longer than the stop.
 #[must_use]
-pub fn may_cut_stop_short(register: &Register, standbys: &[Standby]) -> bool {
+pub fn may_cut_stop_short(register: &Register, standbys: &[Standby], may_write_alone: bool) -> bool {
     let is_sent_to = |voter: &Voter| {
         standbys.iter().any(|it| it.member == voter.member && it.term == Some(register.term) && it.state == "streaming")
     };
-    register.every_commit_waits() && register.can_spare_holder() && find_unproven(register, is_sent_to).is_none()
+    register.every_commit_waits()
+        && register.can_spare_holder(may_write_alone)
+        && find_unproven(register, is_sent_to).is_none()
 }
 
 fn choose(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatus) -> Result<(String, u64), Unfit> {
@@ -270,7 +275,9 @@ fn fitness(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatu
     if !input.view.streams(status) {
         return yet(format!("{pod} does not stream from {} in term {}", holder.pod, register.term));
     }
-    if let Some(set) = register.sets_to_prove().find(|set| !is_voter(set, status.member.as_ref())) {
+    // Mode `Preferred` leaves replicas out of the voters on purpose. They can be elected, because a clean stop gives them everything.
+    let must_vote = input.mode != Mode::Preferred;
+    if let Some(set) = register.sets_to_prove().find(|set| must_vote && !is_voter(set, status.member.as_ref())) {
         return yet(format!("{pod} is not among the {} registered voter(s) yet", set.voters.len()));
     }
     let lag = replay_lag(primary, status);

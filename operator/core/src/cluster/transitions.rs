@@ -7,7 +7,7 @@ use crate::{
         mark::Mark,
         promotions::{find_highest_timeline, present_promotion, register_promoted, remembered},
         quorum::{Quorums, after_promotion, initial_quorum},
-        register::{Handover, Holder, MemberId, Promotion, Register, RestoreMark, RestoreOrder, Term, Voter, VoterSet},
+        register::{Handover, Holder, MemberId, Promotion, Register, RestoreMark, RestoreOrder, Term, VoterSet},
         state::RoleState,
     },
     postgres::content::WalPoint,
@@ -72,9 +72,7 @@ pub fn register_claimed(register: &Register, pod: &str, pod_uid: &str, member: &
     }
     let Quorums { quorum, mut pending } = after_promotion(register, member);
     // Without a pending set the winner's own commits count under `quorum`, and the former holder lacks those.
-    let predecessor = register.holder.as_ref().filter(|_| pending.is_some() && register.every_commit_waits());
-    let predecessor =
-        predecessor.and_then(|former| Some(Voter { member: former.member.clone()?, pod: former.pod.clone() }));
+    let predecessor = register.holder_as_voter().filter(|_| pending.is_some() && register.every_commit_waits());
     // A holder that has handed over is back at once. If commits need it, it need not wait for a round that makes it a voter.
     if register.released
         && register.handover.is_some()
@@ -226,6 +224,7 @@ fn held(register: &Register, term: Term, holder: Holder, quorum: VoterSet, pendi
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::register::Voter;
 
     #[test]
     fn a_former_primary_is_a_voter_at_once_only_if_it_has_handed_over_and_commits_need_it() {

@@ -5,6 +5,7 @@ use super::{
     catch_up::has_every_commit,
     gate::{Evidence, Shortfall, find_shortfall},
     mark::Mark,
+    promotions::{present_promotion, same_promotion},
     register::{Position, Register},
 };
 use crate::{
@@ -50,6 +51,16 @@ impl Witnesses<'_> {
         has_end || lacks_only_idle_wal(self.register, self.mark, member)
     }
 
+    /// The holder has not begun its term, so nothing was committed in it, and this member has all that the holder was elected with.
+    pub(super) fn has_all_of_unused_term(&self, member: &SealReport) -> bool {
+        let (register, mark) = (self.register, self.register.decided_mark());
+        let claim = present_promotion(register).filter(|_| !register.is_taken_up() && mark.term == register.term);
+        claim.zip(mark.flushed).is_some_and(|(claim, end)| {
+            member.content().reaches(end)
+                && same_promotion(register, end.timeline, member.term, claim.parent_term) == Some(true)
+        })
+    }
+
     fn list_evidence(&self, member: &SealReport) -> Vec<Evidence> {
         let (register, content) = (self.register, member.content());
         let owes_less = register.every_commit_waits() && !self.replaces_holder(member);
@@ -89,7 +100,7 @@ impl Witnesses<'_> {
     }
 
     /// It claims to be the holder's data directory, or lies in its place.
-    fn replaces_holder(&self, member: &SealReport) -> bool {
+    pub(super) fn replaces_holder(&self, member: &SealReport) -> bool {
         let is_in_place = self.register.holder.as_ref().is_some_and(|it| it.pod == member.pod && it.member.is_some());
         is_in_place || self.register.is_holder(&member.member)
     }

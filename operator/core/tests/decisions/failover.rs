@@ -8,9 +8,10 @@ use pgherd_core::{
     cluster::{
         election::{ElectionRules, Obstacle},
         failover::{FailoverInput, Step, decide_step},
+        mode::Mode,
         observation::Observation,
         promotions::register_promoted,
-        rebuild::{RebuildError, decide_rebuild},
+        rebuild::{RebuildError, RebuildRequest, check_commits_go_on, decide_rebuild},
         register::{Holder, MemberId, PrimaryStall, Promotion, Register, Term, Voter, VoterSet},
         suspicion::{Suspicion, SuspicionReason, decide_suspicion},
         transitions::{
@@ -119,7 +120,7 @@ impl Scene {
 
     fn suspicion(&self) -> Suspicion {
         let view = view(&self.register, &self.pods);
-        decide_suspicion(&view, &self.observation(), &Timings::default(), self.delay_ms)
+        decide_suspicion(&view, &self.observation(), &Timings::default(), self.delay_ms, Mode::Off)
     }
 
     fn step(&self, seals: Option<&[SealReport]>) -> Step {
@@ -241,7 +242,10 @@ fn a_replica_is_built_anew_when_commits_do_not_wait_for_it() {
         replay_lsn: Lsn(9),
     };
     let mut scene = Scene::new(1);
-    let ask = |scene: &Scene, pod: &str| decide_rebuild(&view(&scene.register, &scene.pods), pod);
+    let ask = |scene: &Scene, request: &str| {
+        let view = view(&scene.register, &scene.pods);
+        decide_rebuild(&view, request).and_then(|()| check_commits_go_on(&view, RebuildRequest::parse(request).pod))
+    };
     let show = |scene: &mut Scene, standbys: Vec<Standby>| {
         let view = scene.pods.get_mut("c-0").expect("the pod");
         if let Some(status) = &mut view.status {

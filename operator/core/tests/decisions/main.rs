@@ -8,6 +8,7 @@ mod failover;
 mod old_data;
 mod pinned_backups;
 mod pods;
+mod preferred;
 mod props_election;
 mod props_failsafe;
 mod props_model;

@@ -140,8 +140,8 @@ fn after_a_promotion_the_old_voters_stay_to_be_proven_until_the_new_ones_have_ca
 }
 
 #[test]
-fn a_pending_way_back_to_off_takes_nothing_from_the_promise() {
+fn a_pending_w_of_zero_ends_the_promise_because_the_primary_may_have_applied_it() {
     let b = voter(1, "b");
     let leaving = register(set(&[b.clone()], 1), Some(set(&[b.clone()], 0)));
-    assert_eq!(after_promotion(&leaving, &member("z")).quorum, set(&[b], 1));
+    assert_eq!(after_promotion(&leaving, &member("z")).quorum, set(&[b], 0));
 }

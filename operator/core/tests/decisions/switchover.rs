@@ -1,4 +1,4 @@
-//! Planned changes of the primary, forced promotions and the W of mode `Preferred`, by example and by properties.
+//! Planned changes of the primary and forced promotions, by example and by properties.
 
 mod place;
 
@@ -9,7 +9,7 @@ use pgherd_core::{
     cluster::{
         election::{Election, ElectionRules, elect},
         force::{ForceError, decide_force, parse_force},
-        preferred::{Attendance, MISSING_MS, decide_acks},
+        mode::Mode,
         quorum::proves,
         register::{FailoverKind, FailoverNote, Holder, MemberId, Register, Term, Voter, VoterSet},
         switchover::{
@@ -100,6 +100,7 @@ impl Scene {
 
     fn ask(&self, target: Option<&str>) -> SwitchoverVerdict {
         decide_switchover(&SwitchoverInput {
+            mode: Mode::Required,
             view: &view(&self.register, &self.pods),
             target,
             barred: &self.barred,
@@ -113,6 +114,7 @@ impl Scene {
     /// A switchover that nobody has asked for.
     fn need(&self, cause: &SwitchoverCause) -> SwitchoverVerdict {
         decide_switchover(&SwitchoverInput {
+            mode: Mode::Required,
             view: &view(&self.register, &self.pods),
             target: None,
             barred: &self.barred,
@@ -198,7 +200,11 @@ fn a_slow_stop_is_cut_short_only_if_the_replicas_can_go_on_without_the_holder() 
         [(3, 1, 2, true), (3, 1, 1, false), (3, 0, 2, false), (3, 2, 2, false), (2, 1, 1, false), (1, 0, 0, false)]
     {
         let register = Scene::new(instances, acks).register;
-        assert_eq!(may_cut_stop_short(&register, &standbys[..streaming]), may_cut, "{instances} {acks} {streaming}");
+        assert_eq!(
+            may_cut_stop_short(&register, &standbys[..streaming], false),
+            may_cut,
+            "{instances} {acks} {streaming}"
+        );
     }
 }
 
@@ -405,48 +411,7 @@ fn after_a_forced_promotion_the_lost_voters_are_not_asked_for_any_more() {
     assert_eq!(forced.quorum, voters(&[], 1), "commits wait for voters that join anew");
 }
 
-fn acks(wanted: u32, in_force: &VoterSet, streaming: &[u32], since: &[(u64, &[u32])], now_ms: u64) -> u32 {
-    let members = |ordinals: &[u32]| ordinals.iter().map(|ordinal| member(*ordinal)).collect::<Vec<_>>();
-    let known: Vec<MemberId> = in_force.voters.iter().map(|voter| voter.member.clone()).collect();
-    let seen = since.iter().fold(Attendance::default(), |seen, (at, there)| seen.update(*at, &known, &members(there)));
-    decide_acks(wanted, in_force, &members(streaming), &seen, now_ms)
-}
-
-#[test]
-fn preferred_falls_only_after_three_seconds_and_rises_at_once() {
-    let both = voters(&[1, 2], 2);
-    assert_eq!(acks(2, &both, &[1, 2], &[(0, &[1, 2])], 0), 2);
-    assert_eq!(acks(2, &both, &[1], &[(1_000, &[1])], 1_000 + MISSING_MS - 1), 2, "it may come back");
-    assert_eq!(acks(2, &both, &[1], &[(1_000, &[1])], 1_000 + MISSING_MS), 1);
-    assert_eq!(
-        acks(2, &both, &[1], &[(1_000, &[1]), (2_000, &[1, 2]), (3_000, &[1])], 4_500),
-        2,
-        "it was there between"
-    );
-    assert_eq!(acks(1, &both, &[1], &[(0, &[1])], 9_000), 1, "one of two is enough");
-    assert_eq!(acks(1, &voters(&[1], 1), &[], &[(0, &[])], 9_000), 0);
-    assert_eq!(acks(1, &voters(&[], 0), &[1], &[(0, &[1])], 0), 1);
-    assert_eq!(acks(1, &voters(&[], 1), &[], &[], 0), 0, "there is no voter that could come back");
-}
-
 proptest! {
-    #[test]
-    fn preferred_never_asks_for_more_than_is_wanted_or_less_than_is_there(
-        wanted in 0_u32..4,
-        force in 0_u32..4,
-        streaming in proptest::sample::subsequence(vec![1_u32, 2, 3, 4], 0..=4),
-        there in proptest::sample::subsequence(vec![1_u32, 2, 3, 4], 0..=4),
-        now in 0_u64..10_000,
-    ) {
-        let in_force = voters(&[1, 2, 3], force);
-        let asked = acks(wanted, &in_force, &streaming, &[(0, &there)], now);
-        prop_assert!(asked <= wanted);
-        prop_assert!(asked >= wanted.min(streaming.len() as u32));
-        if now >= MISSING_MS {
-            prop_assert_eq!(asked, wanted.min(streaming.len() as u32));
-        }
-    }
-
     /// Whatever the instances say: a handover begins only when the target could be elected by those that stream.
     #[test]
     fn a_handover_that_begins_can_be_completed_without_the_old_primary(

@@ -2,6 +2,7 @@
 //! failover without the fact that the rule rests on.
 
 mod absence;
+mod proof;
 
 use pgherd_core::{
     agent_api::{ArchiveFinding, InstanceStatus, Phase, RecoveryTarget, SealReport, SlowPart, Timings, VolumeRoom},

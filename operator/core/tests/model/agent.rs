@@ -2,7 +2,6 @@
 //! rules are those of `operator/agent` (`decide.rs`, `steps/`), which this crate can't reach.
 
 use super::{
-    operator,
     protocol::Protocol,
     rules::Rule,
     state::{Answer, COPIES, Id, Member, PODS, Primary, Run, Set, State, pod_of},
@@ -26,7 +25,9 @@ pub(crate) enum Deed {
     Lead,
     /// It comes out of recovery, late or not.
     Promote,
-    /// A primary applies the register's voters.
+    /// A primary reads the register's voters, and is slow to apply them. Only mode `Preferred` changes them often enough for that to matter.
+    Read,
+    /// A primary applies the register's voters, or those that it has read before.
     Apply,
     /// Follows the holder, after whatever rewind or copy that takes.
     Follow,
@@ -35,7 +36,7 @@ pub(crate) enum Deed {
 }
 
 impl Deed {
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 11] = [
         Self::Crash,
         Self::Start,
         Self::Release,
@@ -43,6 +44,7 @@ impl Deed {
         Self::Seal,
         Self::Lead,
         Self::Promote,
+        Self::Read,
         Self::Apply,
         Self::Follow,
         Self::Recopy,
@@ -60,6 +62,7 @@ impl Protocol {
             Deed::Seal => self.seal(state, pod),
             Deed::Lead => lead(state, pod),
             Deed::Promote => self.promote(state, pod),
+            Deed::Read => self.read(state, pod),
             Deed::Apply => self.apply(state, pod),
             Deed::Follow => self.follow(state, pod),
             Deed::Recopy => self.recopy(state, pod),
@@ -71,8 +74,7 @@ impl Protocol {
         if member.run != Run::Down {
             return None;
         }
-        let resumes = holds(state, pod) && state.members[pod].promoted == register.term;
-        state.members[pod].run = match resumes {
+        state.members[pod].run = match leads(state, pod) {
             true => self.primary(&state.members[pod].wal, register.to_apply()),
             false => Run::Standby { upstream: None },
         };
@@ -82,6 +84,7 @@ impl Protocol {
     fn primary(&self, wal: &Wal, applied: Set) -> Run {
         Run::Primary(Primary {
             applied,
+            read: None,
             barrier: wal.len(),
             passed: self.is_off(Rule::Barrier),
             admission: (!self.is_off(Rule::Admission)).then_some(wal.len()),
@@ -120,14 +123,18 @@ impl Protocol {
         Some(())
     }
 
-    fn apply(&self, state: &mut State, pod: usize) -> Option<()> {
+    fn read(&self, state: &mut State, pod: usize) -> Option<()> {
         let wanted = state.register.to_apply();
-        let leads = holds(state, pod) && state.members[pod].promoted == state.register.term;
+        let may_read = self.bounds.is_preferred && leads(state, pod);
+        let Run::Primary(primary) = &mut state.members[pod].run else { return None };
+        (may_read && primary.read.is_none() && primary.applied != wanted).then(|| primary.read = Some(wanted))
+    }
+
+    fn apply(&self, state: &mut State, pod: usize) -> Option<()> {
+        let current = leads(state, pod).then(|| state.register.to_apply());
         let member = &mut state.members[pod];
         let Run::Primary(primary) = &mut member.run else { return None };
-        if !leads || primary.applied == wanted {
-            return None;
-        }
+        let wanted = primary.read.take().or(current).filter(|wanted| *wanted != primary.applied)?;
         (primary.applied, primary.barrier) = (wanted, member.wal.len());
         primary.passed = self.is_off(Rule::Barrier);
         Some(())
@@ -199,20 +206,24 @@ fn holds(state: &State, pod: usize) -> bool {
     free && register.holder == member.id
 }
 
+/// The same, and the member has come out of recovery in the register's term.
+fn leads(state: &State, pod: usize) -> bool {
+    holds(state, pod) && state.members[pod].promoted == state.register.term
+}
+
 fn release(state: &mut State, pod: usize) -> Option<()> {
     let member = &state.members[pod];
     if !holds(state, pod) || member.run != Run::Down || member.term != state.register.term {
         return None;
     }
-    let next = super::state::Reg { released: true, ..state.register };
-    operator::write(state, next);
+    state.register.released = true;
     Some(())
 }
 
 fn stop(state: &mut State, pod: usize) -> Option<()> {
-    let leads = holds(state, pod) && state.members[pod].promoted == state.register.term;
+    let is_leading = leads(state, pod);
     let member = &mut state.members[pod];
-    member.primary().filter(|_| !leads)?;
+    member.primary().filter(|_| !is_leading)?;
     member.run = Run::Standby { upstream: None };
     Some(())
 }
@@ -226,7 +237,7 @@ fn lead(state: &mut State, pod: usize) -> Option<()> {
     }
     (member.term, member.was_primary) = (register.term, true);
     member.run = Run::Promoting { settings: register.to_apply() };
-    operator::write(state, super::state::Reg { taken_up: true, ..register });
+    state.register.taken_up = true;
     Some(())
 }
 

@@ -2,7 +2,7 @@
 //! without harm, or a model that is too weak to show the harm, would be found by the missing counterexample.
 
 use super::{
-    protocol::{BLOCKED, FAILOVER, I1, I2, I4_FAILED, I4_SEEN, PREDECESSOR, REJOIN, VOTERS},
+    protocol::{ALONE, BLOCKED, FAILOVER, I1, I2, I4_FAILED, I4_SEEN, PREDECESSOR, REJOIN, VOTERS},
     rules::{Bounds, Rule},
     runs::{describe, explore},
     scripts,
@@ -116,6 +116,28 @@ fn the_user_may_change_w_at_any_time() {
     holds("W changes, and a crash", crash);
     needs("W changes, and a crash", crash, Rule::Barrier, &[I1]);
     needs("W changes, and a crash", crash, Rule::PendingProven, &[I1, I2]);
+}
+
+#[test]
+fn a_primary_that_may_write_alone_needs_a_successor_with_all_of_its_wal() {
+    let bounds =
+        Bounds { pods: 2, is_preferred: true, writes: 2, budget: Budget { wishes: 2, ..NOTHING }, ..Bounds::SMALL };
+    let name = "the only replica leaves and returns";
+    assert_reached(&holds(name, bounds), &[ALONE, FAILOVER]);
+    needs(name, bounds, Rule::AllOfHolder, &[I1, I2, I4_SEEN]);
+    needs(name, bounds, Rule::AppliedBeforeReplaced, &[I1, I2, I4_SEEN]);
+    let again = Bounds { terms: 3, budget: Budget { crashes: 1, wishes: 1, ..NOTHING }, ..bounds };
+    let name = "two instances, two failovers and a crash";
+    holds(name, again);
+    needs(name, again, Rule::SmallerAcks, &[I1, I2, I4_SEEN]);
+}
+
+#[test]
+fn the_voters_may_follow_the_replicas_at_any_time() {
+    let bounds = Bounds { is_preferred: true, budget: Budget { wishes: 2, ..NOTHING }, ..Bounds::SMALL };
+    let name = "two replicas leave and return";
+    assert_reached(&holds(name, bounds), &[ALONE, FAILOVER]);
+    needs(name, bounds, Rule::AppliedBeforeReplaced, &[I1, I2, I4_SEEN]);
 }
 
 #[test]

@@ -8,9 +8,11 @@ use pgherd_core::{
     cluster::{
         election::ElectionRules,
         failover::{FailoverInput, Step, decide_step},
+        mode::Mode,
         observation::Observation,
+        preferred::{Attendance, Distance, Presence, Replica, choose_voters, register_without_absent_voters},
         promotions::register_promoted,
-        quorum::{Membership, commit_pending, plan_voters},
+        quorum::{Membership, commit_pending, may_replace_pending, plan_set, plan_voters},
         register::{Holder, MemberId, Promotion, Register, Term, Voter, VoterSet},
         transitions::{register_claimed, register_observed, register_regranted, register_sealed, register_with_voters},
     },
@@ -29,16 +31,16 @@ use super::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Question {
     /// The Lease has run out, early or not, and these members answer.
-    Suspected { register: Reg, answering: [Option<Id>; PODS] },
+    Suspected { register: Reg, answering: [Option<Id>; PODS], mode: Mode },
     /// Sealing has begun and these reports came back. The election is held over the first register, which only a switched
     /// off rule makes another one than the second.
-    Sealed { elected_over: Reg, register: Reg, reports: [Option<Answer>; PODS] },
+    Sealed { elected_over: Reg, register: Reg, reports: [Option<Answer>; PODS], mode: Mode },
     /// The holder serves on this timeline.
     Serving { register: Reg, timeline: u8 },
     /// The holder applies this set.
     Applied { register: Reg, applied: Set, passed: bool },
-    /// These members stream, and these are there.
-    Members { register: Reg, streaming: u16, present: u16, desired: u8 },
+    /// The holder applies this set, these members stream, and these are there.
+    Members { register: Reg, applied: Set, streaming: u16, present: u16, desired: u8, is_preferred: bool },
 }
 
 thread_local! {
@@ -52,53 +54,79 @@ pub(crate) fn decide(question: Question) -> Option<Reg> {
 
 fn ask(question: Question) -> Option<Reg> {
     let next = match question {
-        Question::Suspected { register, answering } => suspected(&from(register), answering)?,
-        Question::Sealed { elected_over, register, reports } => {
-            let Step::Claim { pod, pod_uid, member, promotion, .. } = elected(&from(elected_over), reports) else {
+        Question::Suspected { register, answering, mode } => suspected(&from(register), answering, mode)?,
+        Question::Sealed { elected_over, register, reports, mode } => {
+            let Step::Claim { pod, pod_uid, member, promotion, .. } = elected(&from(elected_over), reports, mode)
+            else {
                 return None;
             };
-            register_promoted(register_claimed(&from(register), &pod, &pod_uid, &member), promotion)
+            let claimed = register_promoted(register_claimed(&from(register), &pod, &pod_uid, &member), promotion);
+            let others = reports.iter().flatten().map(|answer| answer.id).filter(|id| *id != register.holder);
+            fit_to_followers(claimed, &Vec::from_iter(others), mode)
         }
         Question::Serving { register, timeline } => register_observed(&from(register), &serving(register, timeline))?,
         Question::Applied { register, applied, passed } => {
-            let voters = voters(applied.voters).map(|voter| voter.member).collect();
-            let applied = AppliedQuorum { voters, acks: u32::from(applied.acks), barrier_passed: passed };
             let register = from(register);
-            register_with_voters(&register, commit_pending(&register, &applied)?)
+            register_with_voters(&register, commit_pending(&register, &report_applied(applied, passed))?)
         }
-        Question::Members { register, streaming, present, desired } => {
+        Question::Members { register, applied, streaming, present, desired, is_preferred } => {
             let (streaming, present): (Vec<_>, Vec<_>) = (voters(streaming).collect(), voters(present).collect());
             let members = Membership { streaming: &streaming, present: &present, removed_pods: &[] };
-            let register = from(register);
-            register_with_voters(&register, plan_voters(&register, &members, u32::from(desired))?)
+            let (register, desired) = (from(register), u32::from(desired));
+            let planned = match is_preferred {
+                true => plan_set(&register, choose(&register, &streaming, desired)),
+                false => plan_voters(&register, &members, desired),
+            };
+            let may_replace = may_replace_pending(&register, Some(&report_applied(applied, false)));
+            register_with_voters(&register, planned.filter(|_| may_replace)?)
         }
     };
     Some(into(&next))
 }
 
-fn suspected(register: &Register, answering: [Option<Id>; PODS]) -> Option<Register> {
+fn report_applied(set: Set, barrier_passed: bool) -> AppliedQuorum {
+    let voters = voters(set.voters).map(|voter| voter.member).collect();
+    AppliedQuorum { voters, acks: u32::from(set.acks), barrier_passed }
+}
+
+/// Any time may have passed, so a missing voter is dropped at once.
+fn choose(register: &Register, fit: &[Voter], wanted: u32) -> VoterSet {
+    let replica =
+        |voter: &Voter| Replica { voter: voter.clone(), distance: Distance::OtherNode, presence: Presence::Confirming };
+    let replicas: Vec<Replica> = fit.iter().map(replica).collect();
+    choose_voters(wanted, register.quorum_to_apply(), &replicas, &Attendance::default(), 0)
+}
+
+fn fit_to_followers(register: Register, followers: &[Id], mode: Mode) -> Register {
+    let can_follow = |voter: &Voter| followers.contains(&id_of(&voter.member));
+    if mode == Mode::Preferred { register_without_absent_voters(register, can_follow) } else { register }
+}
+
+fn suspected(register: &Register, answering: [Option<Id>; PODS], mode: Mode) -> Option<Register> {
     let pod = |(pod, id): (usize, &Option<Id>)| {
         (pod_name(pod), Pod { uid: uid(pod), status: id.map(|id| status(id, register.term, false)) })
     };
     let pods: Pods = answering.iter().enumerate().map(pod).collect();
-    match step(register, &pods, None) {
+    match step(register, &pods, None, mode) {
         Step::Seal { term, .. } => {
             let sealed = register_sealed(register);
             assert_eq!(sealed.seal_term, term, "the step and the register agree");
             Some(sealed)
         }
-        Step::Regrant { pod, pod_uid, .. } => Some(register_regranted(register, &pod, &pod_uid)),
+        Step::Regrant { pod, pod_uid, .. } => {
+            Some(fit_to_followers(register_regranted(register, &pod, &pod_uid), &[], mode))
+        }
         _ => None,
     }
 }
 
-fn elected(register: &Register, reports: [Option<Answer>; PODS]) -> Step {
+fn elected(register: &Register, reports: [Option<Answer>; PODS], mode: Mode) -> Step {
     let pods = (0..PODS).map(|pod| (pod_name(pod), Pod { uid: uid(pod), status: None })).collect();
     let reports: Vec<SealReport> = reports.iter().flatten().map(|answer| report(answer, register.seal_term)).collect();
-    step(register, &pods, Some(&reports))
+    step(register, &pods, Some(&reports), mode)
 }
 
-fn step(register: &Register, pods: &Pods, seals: Option<&[SealReport]>) -> Step {
+fn step(register: &Register, pods: &Pods, seals: Option<&[SealReport]>, mode: Mode) -> Step {
     // Any time may have passed: safety must not rest on it.
     let long = 1_000_000;
     let unreachable_since_ms = pods.keys().map(|pod| (pod.clone(), 0)).collect();
@@ -116,7 +144,7 @@ fn step(register: &Register, pods: &Pods, seals: Option<&[SealReport]>) -> Step 
         seals,
         timings: &Timings::default(),
         delay_ms: 0,
-        rules: ElectionRules::default(),
+        rules: ElectionRules { mode, ..ElectionRules::default() },
         waited_ms: u64::MAX,
     })
 }

@@ -36,6 +36,17 @@ fn deep_w_changes_while_the_primary_does() {
 
 #[test]
 #[ignore = "takes minutes; make model T=deep"]
+fn deep_the_voters_follow_the_replicas_while_the_primary_changes() {
+    let budget = Budget { crashes: 1, recopies: 0, pauses: 0, wishes: 1 };
+    let bounds = Bounds { is_preferred: true, terms: 3, writes: 2, lone_timelines: true, budget, ..Bounds::SMALL };
+    is_safe("Preferred, W = 1", bounds, STEPS);
+    is_safe("Preferred, W = 2", Bounds { acks: 2, ..bounds }, STEPS);
+    let budget = Budget { wishes: 2, ..ONE_EACH };
+    is_safe("Preferred, two pods", Bounds { pods: 2, terms: 4, budget, ..bounds }, STEPS);
+}
+
+#[test]
+#[ignore = "takes minutes; make model T=deep"]
 fn deep_two_timelines_of_one_number() {
     let bounds = Bounds { pods: 5, acks: 2, writes: 2, lone_timelines: true, ..Bounds::SMALL };
     let unrecorded: &[&[_]] = &[scripts::TWO_TIMELINES_OF_ONE_NUMBER];

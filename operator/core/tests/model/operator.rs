@@ -5,7 +5,7 @@ use super::{
     decisions::{Question, decide},
     protocol::Protocol,
     rules::Rule,
-    state::{Id, PODS, Reg, Run, Set, State, pod_of},
+    state::{Id, Member, PODS, Reg, Run, Set, State, pod_of},
 };
 
 /// What an operator may do now.
@@ -44,13 +44,13 @@ impl Protocol {
                     let is_holder = pod == pod_of(state.register.holder);
                     answering[pod] = (member.answers() && (is_holder || !alone)).then_some(member.id);
                 }
-                decide(Question::Suspected { register: state.register, answering })
+                decide(Question::Suspected { register: state.register, answering, mode: self.mode() })
             }
             Operation::Claim { pods } => self.claimed(state, pods),
             Operation::Settle if self.is_off(Rule::PredecessorForgotten) => {
-                settled(state).map(|next| Reg { predecessor: state.register.predecessor, ..next })
+                self.settled(state).map(|next| Reg { predecessor: state.register.predecessor, ..next })
             }
-            Operation::Settle => settled(state),
+            Operation::Settle => self.settled(state),
         }
     }
 
@@ -71,51 +71,56 @@ impl Protocol {
             register.quorum.voters &= answered;
             register.pending.iter_mut().for_each(|pending| pending.voters &= answered);
         }
-        let mut next = decide(Question::Sealed { elected_over: register, register: state.register, reports })?;
+        let mut next =
+            decide(Question::Sealed { elected_over: register, register: state.register, reports, mode: self.mode() })?;
+        if self.is_off(Rule::SmallerAcks) && register.to_apply().acks == 0 {
+            next.quorum.acks = register.quorum.acks;
+            next.pending = next.pending.map(|pending| Set { acks: register.quorum.acks, ..pending });
+        }
         if self.is_off(Rule::OldVoters) {
             next.quorum = next.to_apply();
             next.pending = None;
         }
         Some(next)
     }
-}
 
-fn settled(state: &State) -> Option<Reg> {
-    let register = state.register;
-    let holder = state.holder().filter(|holder| holder.term == register.term)?;
-    let primary = holder.primary()?;
-    let pod = pod_of(holder.id);
-    let question = Question::Serving { register, timeline: holder.wal.timeline() };
-    if let Some(next) = decide(question) {
-        return Some(next);
+    fn settled(&self, state: &State) -> Option<Reg> {
+        let register = state.register;
+        let holder = state.holder().filter(|holder| holder.term == register.term)?;
+        let primary = holder.primary()?;
+        let recorded = decide(Question::Serving { register, timeline: holder.wal.timeline() });
+        let committed = || decide(Question::Applied { register, applied: primary.applied, passed: primary.passed });
+        recorded.or_else(committed).or_else(|| self.planned(state, primary.applied))
     }
-    if register.pending.is_some() {
-        let question = Question::Applied { register, applied: primary.applied, passed: primary.passed };
-        if let Some(next) = decide(question) {
-            return Some(next);
+
+    /// The next change of the voters, under a holder that runs with `applied`.
+    fn planned(&self, state: &State, applied: Set) -> Option<Reg> {
+        let register = state.register;
+        let streams = |member: &&Member| member.upstream().map(usize::from) == Some(pod_of(register.holder));
+        let is_fit = |member: &&Member| state.unfit & 1 << pod_of(member.id) == 0;
+        let mask = |members: &mut dyn Iterator<Item = &Member>| members.fold(0_u16, |mask, it| mask | 1 << it.id);
+        let streaming = mask(&mut state.members.iter().filter(streams).filter(is_fit));
+        let present = mask(&mut state.members.iter().filter(|member| member.answers()));
+        let applied = if self.is_off(Rule::AppliedBeforeReplaced) { register.to_apply() } else { applied };
+        let (desired, is_preferred) = (state.desired, self.bounds.is_preferred);
+        decide(Question::Members { register, applied, streaming, present, desired, is_preferred })
+    }
+
+    /// What changes with the register beside the register itself.
+    pub(crate) fn write(&self, state: &mut State, next: Reg) {
+        if next.seal != state.register.seal || !next.is_sealing() {
+            state.answers = [None; PODS];
         }
+        state.register = next;
+        if next.quorum.acks == 0 && !self.bounds.is_preferred {
+            // The user has taken the promise back.
+            (state.acked, state.seen, state.failed) = (0, 0, 0);
+        }
+        debug_assert!(state.members.iter().all(|member| member.run != Run::Absent || member.wal.len() == 0));
     }
-    let streams = |member: &&super::state::Member| member.upstream().map(usize::from) == Some(pod);
-    let mask = |members: &mut dyn Iterator<Item = Id>| members.fold(0_u16, |mask, id| mask | 1 << id);
-    let streaming = mask(&mut state.members.iter().filter(streams).map(|member| member.id));
-    let present = mask(&mut state.members.iter().filter(|member| member.answers()).map(|member| member.id));
-    decide(Question::Members { register, streaming, present, desired: state.desired })
 }
 
 /// The set of everybody but one, as the clusters start.
 pub(crate) fn others(voters: u16, pods: u8, acks: u8) -> Set {
     Set { voters: voters & ((1 << pods) - 1), acks }
-}
-
-/// What changes with the register beside the register itself.
-pub(crate) fn write(state: &mut State, next: Reg) {
-    if next.seal != state.register.seal || !next.is_sealing() {
-        state.answers = [None; PODS];
-    }
-    state.register = next;
-    if next.quorum.acks == 0 {
-        // The user has taken the promise back.
-        (state.acked, state.seen, state.failed) = (0, 0, 0);
-    }
-    debug_assert!(state.members.iter().all(|member| member.run != Run::Absent || member.wal.len() == 0));
 }

@@ -1,5 +1,6 @@
 //! The model: the initial cluster, every step that may come next, and the invariants of the design (section 3).
 
+use pgherd_core::cluster::mode::Mode;
 use stateright::{Model, Property};
 
 use super::{
@@ -36,6 +37,8 @@ pub(crate) enum Action {
     Resume,
     /// The user wants another W.
     Wish(u8),
+    /// The operator finds the replicas of these pods unfit, and all others fit.
+    Doubt(u8),
 }
 
 impl Protocol {
@@ -46,14 +49,14 @@ impl Protocol {
     fn resume(&self, state: &mut State) -> Option<()> {
         let (before, after) = state.paused.take()?;
         if state.register == before || self.is_off(Rule::CompareAndSwap) {
-            operator::write(state, after);
+            self.write(state, after);
         }
         Some(())
     }
 
     fn operate(&self, state: &mut State, operation: Operation) -> Option<()> {
         let next = self.decided(state, operation)?;
-        operator::write(state, next);
+        self.write(state, next);
         Some(())
     }
 
@@ -66,6 +69,16 @@ impl Protocol {
     fn wish(state: &mut State, acks: u8) -> Option<()> {
         state.left.wishes = state.left.wishes.checked_sub(1)?;
         (state.desired != acks).then(|| state.desired = acks)
+    }
+
+    fn doubt(state: &mut State, pods: u8) -> Option<()> {
+        state.left.wishes = state.left.wishes.checked_sub(1)?;
+        (state.unfit != pods).then(|| state.unfit = pods)
+    }
+
+    /// The mode that elections go by.
+    pub(crate) fn mode(&self) -> Mode {
+        if self.bounds.is_preferred && !self.is_off(Rule::AllOfHolder) { Mode::Preferred } else { Mode::Off }
     }
 }
 
@@ -93,7 +106,7 @@ impl Model for Protocol {
             let run = Run::Standby { upstream: Some(0) };
             *member = Member { id, term: 1, run, ..Member::default() };
         }
-        let primary = Primary { applied: quorum, barrier: 0, passed: true, admission: None, visible: 0 };
+        let primary = Primary { applied: quorum, read: None, barrier: 0, passed: true, admission: None, visible: 0 };
         members[0] =
             Member { wal: Wal::default(), promoted: 1, was_primary: true, run: Run::Primary(primary), ..members[0] };
         let start = State {
@@ -102,6 +115,7 @@ impl Model for Protocol {
             answers: [None; PODS],
             paused: None,
             desired: self.bounds.acks,
+            unfit: 0,
             acked: 0,
             seen: 0,
             failed: 0,
@@ -131,8 +145,10 @@ impl Model for Protocol {
         if state.paused.is_some() {
             actions.push(Action::Resume);
         }
-        if state.left.wishes > 0 {
-            actions.extend((0..self.bounds.pods).map(Action::Wish));
+        match (state.left.wishes, self.bounds.is_preferred) {
+            (0, _) => {}
+            (_, true) => actions.extend((0..1 << self.bounds.pods).map(Action::Doubt)),
+            (_, false) => actions.extend((0..self.bounds.pods).map(Action::Wish)),
         }
     }
 
@@ -146,6 +162,7 @@ impl Model for Protocol {
             Action::Pause(operation) => self.pause(&mut state, operation),
             Action::Resume => self.resume(&mut state),
             Action::Wish(acks) => Self::wish(&mut state, acks),
+            Action::Doubt(pods) => Self::doubt(&mut state, pods),
         }?;
         replication::settle(self, &mut state);
         (state != *last).then_some(state)
@@ -164,6 +181,10 @@ impl Model for Protocol {
             Property::sometimes(PREDECESSOR, |_, state: &State| needs_predecessor(state)),
             Property::sometimes(VOTERS, |_, state: &State| {
                 state.register.pending.is_none() && state.register.quorum.voters >> PODS != 0
+            }),
+            Property::sometimes(ALONE, |_, state: &State| {
+                let mut replicas = state.members.iter().filter(|member| member.id != state.register.holder);
+                replicas.all(|replica| state.acked & !replica.wal.transactions() != 0)
             }),
             Property::sometimes(REJOIN, |_, state: &State| {
                 let pods = u8::try_from(PODS).unwrap_or(0);
@@ -184,6 +205,7 @@ pub(crate) const FAILOVER: &str = "a failover completes";
 pub(crate) const BLOCKED: &str = "with W = 1 of N = 2 a failover is blocked";
 pub(crate) const PREDECESSOR: &str = "a second failover is decided by the seal of the first primary";
 pub(crate) const VOTERS: &str = "a change of voters is committed";
+pub(crate) const ALONE: &str = "a primary acknowledges a commit that no replica has";
 pub(crate) const REJOIN: &str = "a member rejoins";
 
 /// The holder's data directory does not exist any more.
@@ -209,14 +231,15 @@ fn is_blocked(state: &State) -> bool {
     let ids: Vec<u8> = state.answers.iter().flatten().map(|answer| answer.id).collect();
     let counted = register.is_sealing() && quorum.acks == 1 && quorum.voters.count_ones() == 2;
     let single = ids.len() == 1 && ids.iter().all(|id| quorum.has(*id) && pod_of(*id) != pod_of(register.holder));
-    let question = Question::Sealed { elected_over: register, register, reports: state.answers };
+    let question = Question::Sealed { elected_over: register, register, reports: state.answers, mode: Mode::Required };
     counted && single && decide(question).is_none()
 }
 
 /// The answers elect somebody, and would not if the predecessor's did not count.
 fn needs_predecessor(state: &State) -> bool {
     let register = state.register;
-    let elects = |elected_over| decide(Question::Sealed { elected_over, register, reports: state.answers }).is_some();
+    let (reports, mode) = (state.answers, Mode::Required);
+    let elects = |elected_over| decide(Question::Sealed { elected_over, register, reports, mode }).is_some();
     let may_count = register.is_sealing() && register.predecessor.is_some();
     may_count && elects(register) && !elects(Reg { predecessor: None, ..register })
 }

@@ -46,7 +46,7 @@ pub(crate) fn settle(protocol: &Protocol, state: &mut State) {
         primary.passed |= state.flushed(pod, set, primary.barrier, term) >= acks;
         primary.admission = primary.admission.filter(|admission| state.flushed(pod, set, *admission, term) < acks);
         primary.visible |= acknowledged;
-        let steady = protocol.bounds.budget.wishes == 0;
+        let steady = protocol.bounds.budget.wishes == 0 || protocol.bounds.is_preferred;
         if acknowledged != 0 && (steady || (acks > 0 && register.quorum.acks > 0)) {
             state.acked |= acknowledged;
             state.late |= is_over(protocol, state, member.promoted);
@@ -68,6 +68,7 @@ fn is_over(protocol: &Protocol, state: &State, term: u8) -> bool {
     let promised = |_: &super::state::Answer| !protocol.is_off(Rule::Seal);
     let mut reports = state.answers;
     reports.iter_mut().for_each(|report| *report = report.filter(promised));
-    let proven = || decide(Question::Sealed { elected_over: register, register, reports }).is_some();
+    let proven =
+        || decide(Question::Sealed { elected_over: register, register, reports, mode: protocol.mode() }).is_some();
     register.term > term || (register.is_sealing() && proven())
 }

@@ -34,6 +34,12 @@ pub(crate) enum Rule {
     TermBeforeFollowing,
     /// A register is replaced only by who decided on what it says.
     CompareAndSwap,
+    /// After a primary that may have written alone, only a member with all of its WAL is elected.
+    AllOfHolder,
+    /// A change that a promotion interrupts leaves the smaller W behind, also if that is 0.
+    SmallerAcks,
+    /// A pending set is replaced only after the primary has applied it.
+    AppliedBeforeReplaced,
 }
 
 /// The bounds of one run. Whatever is bounded may happen at any moment that the bound allows.
@@ -43,6 +49,8 @@ pub(crate) struct Bounds {
     pub(crate) pods: u8,
     /// W.
     pub(crate) acks: u8,
+    /// Mode `Preferred`: the voters follow the replicas that the operator finds fit, and every commit counts, whatever it has waited for.
+    pub(crate) is_preferred: bool,
     /// The last term.
     pub(crate) terms: u8,
     /// Transactions.
@@ -62,6 +70,7 @@ impl Bounds {
     pub(crate) const SMALL: Self = Self {
         pods: 3,
         acks: 1,
+        is_preferred: false,
         terms: 2,
         writes: 1,
         budget: Budget { crashes: 0, recopies: 0, wishes: 0, pauses: 0 },

@@ -89,6 +89,8 @@ pub(crate) enum Run {
 pub(crate) struct Primary {
     /// `synchronous_standby_names` in effect.
     pub(crate) applied: Set,
+    /// A set that the agent has read in the register and has not applied yet.
+    pub(crate) read: Option<Set>,
     /// The position that the applied set has to pass before it is committed.
     pub(crate) barrier: u8,
     /// It has.
@@ -153,6 +155,8 @@ pub(crate) struct State {
     pub(crate) paused: Option<(Reg, Reg)>,
     /// W that the user wants.
     pub(crate) desired: u8,
+    /// In mode `Preferred`: the pods whose replicas seem lost or late, or are too near to the primary. One bit each.
+    pub(crate) unfit: u8,
     /// Transactions acknowledged under a promise.
     pub(crate) acked: u8,
     /// Transactions that readers of a primary have seen.
@@ -172,7 +176,7 @@ pub(crate) struct State {
 pub(crate) struct Budget {
     pub(crate) crashes: u8,
     pub(crate) recopies: u8,
-    /// Changes of W by the user.
+    /// Changes of W by the user, or in mode `Preferred` changes of the replicas that are fit.
     pub(crate) wishes: u8,
     /// Operators that stop between the decision and the write.
     pub(crate) pauses: u8,

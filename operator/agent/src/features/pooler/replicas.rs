@@ -15,7 +15,7 @@ use std::{
 use futures::future::join_all;
 use pgherd_core::{
     agent_api::{PROBE_PORT, PoolerConfig, PoolerPeers},
-    cluster::register::Register,
+    cluster::{failsafe::build_others, register::Register},
 };
 use tokio::{
     net::lookup_host,
@@ -48,8 +48,8 @@ pub(super) struct Replicas {
 impl Replicas {
     /// The pod that the pooler `own_pod` keeps to. None if it has to use the Service.
     pub(super) fn choose(&self, register: &Register, peers: &PoolerPeers, own_pod: &str) -> Option<&str> {
-        let replicas = list_replicas(register);
-        let serving: Vec<&String> = self.serving.iter().filter(|pod| replicas.contains(pod.as_str())).collect();
+        let primary = register.holder.as_ref().map(|holder| &holder.pod);
+        let serving: Vec<&String> = self.serving.iter().filter(|pod| Some(*pod) != primary).collect();
         let rank = peers.pods().position(|pod| pod == own_pod)?;
         if peers.pods().count() < serving.len() {
             return None;
@@ -59,7 +59,8 @@ impl Replicas {
 
     /// Returns when other replicas serve than before. It may be cancelled.
     pub(super) async fn await_change(&mut self, register: &Register, config: &PoolerConfig) {
-        let replicas = list_replicas(register);
+        let primary = register.holder.as_ref().map_or("", |holder| &holder.pod);
+        let replicas = build_others(register, &config.cluster, config.servers, &[], primary);
         loop {
             self.look_up(&replicas, config).await;
             let known = self.addresses.iter().filter(|(pod, _)| replicas.contains(pod.as_str()));
@@ -77,16 +78,16 @@ impl Replicas {
         }
     }
 
-    async fn look_up(&mut self, replicas: &BTreeSet<&str>, config: &PoolerConfig) {
+    async fn look_up(&mut self, replicas: &BTreeSet<String>, config: &PoolerConfig) {
         if self.looked_up_at.is_some_and(|at| at.elapsed() < LOOK_UP_EVERY) {
             return;
         }
-        for pod in replicas.iter().filter(|pod| !self.serving.contains(**pod)) {
+        for pod in replicas.iter().filter(|pod| !self.serving.contains(*pod)) {
             let found = timeout(LOOKUP_TIMEOUT, lookup_host((render_pod_host(config, pod), PROBE_PORT))).await;
             // A pod that does not exist has no name, and its last address may be another pod's by now.
             match found.ok().and_then(|found| found.ok()?.next()) {
-                Some(address) => self.addresses.insert((*pod).to_owned(), address.ip()),
-                None => self.addresses.remove(*pod),
+                Some(address) => self.addresses.insert(pod.clone(), address.ip()),
+                None => self.addresses.remove(pod),
             };
         }
         self.looked_up_at = Some(Instant::now());
@@ -109,23 +110,16 @@ impl Replicas {
     }
 }
 
-/// Every replica that streams becomes a voter, also where commits wait for none.
-fn list_replicas(register: &Register) -> BTreeSet<&str> {
-    let primary = register.holder.as_ref().map(|holder| holder.pod.as_str());
-    let voters = register.sets().flat_map(|set| &set.voters).map(|voter| voter.pod.as_str());
-    voters.filter(|pod| Some(*pod) != primary).collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use pgherd_core::cluster::register::{MemberId, Voter, VoterSet};
+    use pgherd_core::cluster::register::Holder;
 
     use super::*;
 
-    /// What each of these poolers leads to, while shop-1 and shop-2 are the voters.
+    /// What each of these poolers leads to, while shop-0 is the primary and no replica votes.
     fn choices(poolers: &[&str], serving: &[&str]) -> Vec<String> {
-        let voters = ["shop-1", "shop-2"].map(|pod| Voter { member: MemberId(pod.into()), pod: pod.into() }).into();
-        let register = Register { quorum: VoterSet { voters, acks: 0 }, ..Register::default() };
+        let holder = Some(Holder { pod: "shop-0".into(), ..Holder::default() });
+        let register = Register { holder, ..Register::default() };
         let pods = poolers.iter().map(|pod| ((*pod).to_owned(), IpAddr::from([127, 0, 0, 1]))).collect();
         let peers = PoolerPeers::default().with_pods(&pods);
         let replicas =

@@ -204,6 +204,7 @@ fn render_config(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Result
         has_own_certificate: pooler.tls_secret.is_some(),
         serves_metrics: cluster.monitoring.is_some(),
         instances: Some(pooler.instances),
+        servers: cluster.instances,
         keepalives: Keepalives::of_postgres(&cluster.parameters),
     };
     serde_json::to_string_pretty(&config).map_err(BuildError::RenderConfig)

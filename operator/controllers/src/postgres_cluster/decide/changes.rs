@@ -21,6 +21,7 @@ pub use self::{
     memory::{Answered, ChangesMemory, WarmingWait},
     place::Placement,
     plan::{PlannedAction, PlannedChanges},
+    rebuild::find_rebuilt_pod,
     rollout::{PodResize, PodRestart},
     switchover::{Answer, Request, SwitchoverStep},
 };

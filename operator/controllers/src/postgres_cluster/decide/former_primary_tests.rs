@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-const SPEC: &str = "{instances: 2, storage: {size: 10Gi}}";
+const SPEC: &str = "{instances: 2, storage: {size: 10Gi}, synchronous: {mode: 'Off'}}";
 /// When the primary is suspected, in milliseconds.
 const BEGIN: u64 = 400_000;
 const DEADLINE: u64 = BEGIN + CERTAIN_LOSS_WAIT_MS;

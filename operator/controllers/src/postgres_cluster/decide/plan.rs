@@ -3,7 +3,7 @@
 use pgherd_core::cluster::{
     election::Obstacle,
     failover::Step,
-    register::{CandidateVerdict, Register, Voter},
+    register::{CandidateVerdict, Register, Voter, VoterSet},
     slowness::StallVerdict,
 };
 use pgherd_crds::Reason;
@@ -22,8 +22,8 @@ pub struct Plan {
     pub action: Action,
     /// Labels to change.
     pub roles: Vec<RoleChange>,
-    /// W as it should be now: in mode `Preferred` it depends on who streams.
-    pub acks: u32,
+    /// In mode `Preferred`: the voters and W as they should be now.
+    pub voters: Option<VoterSet>,
     /// What comes of planned changes.
     pub changes: PlannedChanges,
     /// What is waited for, for the status.

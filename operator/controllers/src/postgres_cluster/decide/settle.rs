@@ -3,17 +3,15 @@
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase},
     cluster::{
-        preferred::decide_acks,
-        quorum::{Membership, Quorums, commit_pending, plan_voters},
+        quorum::{Membership, Quorums, commit_pending, may_replace_pending, plan_set, plan_voters},
         register::{Register, Voter},
         transitions::{register_observed, register_with_voters},
-        view::{ClusterView, receives},
+        view::ClusterView,
     },
 };
-use pgherd_crds::{Reason, names, v1alpha1::postgres_cluster::SynchronousMode};
+use pgherd_crds::{Reason, names};
 
-use super::{Action, ChangeKind, Memory, Plan, PlanInput, Stall, changes::restore::list_used};
-use crate::{clock::Now, postgres_cluster::validate::ValidatedCluster};
+use super::{Action, ChangeKind, Plan, PlanInput, Stall, changes::restore::list_used};
 
 /// Fills in the change, if there is one.
 pub fn decide_settle(input: &PlanInput<'_>, plan: &mut Plan) {
@@ -27,8 +25,20 @@ pub fn decide_settle(input: &PlanInput<'_>, plan: &mut Plan) {
         plan.action = Action::Change { register: Box::new(next), kind: ChangeKind::Record };
         return;
     }
-    let committed = primary.applied_quorum.as_ref().and_then(|applied| commit_pending(register, applied));
-    if let Some(quorums) = committed.or_else(|| planned(input, plan.acks)) {
+    decide_voter_change(input, plan);
+}
+
+/// Fills in the end of a change of the voters, or the beginning of the next one.
+pub(super) fn decide_voter_change(input: &PlanInput<'_>, plan: &mut Plan) {
+    let register = input.view.register;
+    let Some(primary) = input.view.primary().filter(|_| register.handover.is_none()) else { return };
+    let applied = primary.applied_quorum.as_ref();
+    let next = || match plan.voters.clone() {
+        _ if !may_replace_pending(register, applied) => None,
+        Some(chosen) => plan_set(register, chosen),
+        None => plan_all_replicas(input),
+    };
+    if let Some(quorums) = applied.and_then(|applied| commit_pending(register, applied)).or_else(next) {
         let register = Box::new(register_with_voters(register, quorums));
         plan.action = Action::Change { register, kind: ChangeKind::Voters };
     }
@@ -54,11 +64,11 @@ fn recall_restores(input: &PlanInput<'_>, primary: &InstanceStatus) -> Option<Re
     (used_restores != register.list_used_restores()).then(|| Register { used_restores, ..register.clone() })
 }
 
-fn planned(input: &PlanInput<'_>, acks: u32) -> Option<Quorums> {
+fn plan_all_replicas(input: &PlanInput<'_>) -> Option<Quorums> {
     let present: Vec<Voter> = list_answers(input.view).filter_map(voter).collect();
     let (streaming, removed_pods) = (list_streaming(input.view), removed_pods(input));
     let members = Membership { streaming: &streaming, present: &present, removed_pods: &removed_pods };
-    plan_voters(input.view.register, &members, acks)
+    plan_voters(input.view.register, &members, input.cluster.acks)
 }
 
 fn list_answers<'a>(view: &ClusterView<'a>) -> impl Iterator<Item = &'a InstanceStatus> {
@@ -67,27 +77,6 @@ fn list_answers<'a>(view: &ClusterView<'a>) -> impl Iterator<Item = &'a Instance
 
 fn list_streaming(view: &ClusterView<'_>) -> Vec<Voter> {
     list_answers(view).filter(|status| view.streams(status)).filter_map(voter).collect()
-}
-
-/// The W to ask for: the user's, but in mode `Preferred` only as far as replicas are there.
-pub fn decide_wanted_acks(cluster: &ValidatedCluster, view: &ClusterView<'_>, memory: &mut Memory, now: Now) -> u32 {
-    if cluster.synchronous_mode != SynchronousMode::Preferred {
-        return cluster.acks;
-    }
-    let in_force = view.register.quorum_to_apply();
-    let streaming: Vec<_> = match view.primary() {
-        Some(_) => list_streaming(view).into_iter().map(|voter| voter.member).collect(),
-        // While the primary can't be asked the replicas' own word counts: what is measured is their absence.
-        None => {
-            list_answers(view).filter(|status| receives(status)).filter_map(|status| status.member.clone()).collect()
-        }
-    };
-    let known: Vec<_> = in_force.voters.iter().map(|voter| voter.member.clone()).collect();
-    memory.attendance = memory.attendance.update(now.monotonic_ms, &known, &streaming);
-    if view.primary().is_none() {
-        return in_force.acks;
-    }
-    decide_acks(cluster.acks, in_force, &streaming, &memory.attendance, now.monotonic_ms)
 }
 
 fn voter(status: &InstanceStatus) -> Option<Voter> {

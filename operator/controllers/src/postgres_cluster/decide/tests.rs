@@ -23,7 +23,7 @@ use crate::postgres_cluster::{
             at, at_work, claim, empty_agent, held_by_0, observed, pod, primary, replica, sealed, settled, voter, voters,
         },
     },
-    test_support::{MINIMAL, restoring_itself, validated},
+    test_support::{MINIMAL, OFF, restoring_itself, validated},
 };
 
 const REQUIRED: &str = "{instances: 3, storage: {size: 10Gi}, synchronous: {mode: Required, replicas: 1}}";
@@ -82,21 +82,21 @@ fn a_silent_primary_is_given_up_after_four_seconds_whenever_its_silence_is_first
 
 #[test]
 fn a_settled_cluster_needs_nothing() {
-    for (spec, acks) in [(MINIMAL, 0), (REQUIRED, 1)] {
+    for (spec, acks, voters) in [(MINIMAL, 1, Some(voters(&[1, 2], 1))), (OFF, 0, None), (REQUIRED, 1, None)] {
         let plan = plan_after(spec, 30_000, |ms| settled(at(ms), &ms.to_string(), acks));
         let rollout = plan.changes.rollout.clone().filter(|rollout| rollout.phase == RolloutPhase::Completed);
         let mut changes = PlannedChanges::default();
         changes.rollout = rollout;
-        assert_eq!(plan, Plan { replicas: 3, acks, changes, requeue_after_ms: POLL_MS, ..Plan::default() });
+        assert_eq!(plan, Plan { replicas: 3, voters, changes, requeue_after_ms: POLL_MS, ..Plan::default() });
     }
 }
 
 #[test]
 fn in_mode_off_a_silent_primary_is_left_alone_until_the_take_over_time() {
-    let plan = plan_after(MINIMAL, 11_000, |ms| primary_lost(ms, 0, 60_000));
+    let plan = plan_after(OFF, 11_000, |ms| primary_lost(ms, 0, 60_000));
     assert_eq!(plan.action, Action::Nothing);
     assert!(plan.roles.is_empty(), "its label stays: its Lease may still be good");
-    let plan = plan_after(MINIMAL, 12_000, |ms| primary_lost(ms, 0, 60_000));
+    let plan = plan_after(OFF, 12_000, |ms| primary_lost(ms, 0, 60_000));
     assert!(matches!(plan.action, Action::Failover(Step::Seal { .. })), "{:?}", plan.action);
 }
 
@@ -505,12 +505,12 @@ fn a_replica_that_streams_becomes_a_voter_in_two_steps() {
 #[test]
 fn a_voter_leaves_the_register_before_its_pod_is_stopped() {
     let spec = "{instances: 2, storage: {size: 10Gi}}";
-    let seen = settled(at(1), "1", 0);
+    let seen = settled(at(1), "1", 1);
     let before = plan(spec, &seen, &mut Memory::default());
     assert_eq!(before.replicas, 3);
     let (kind, register) = changed(&before).unwrap();
-    assert_eq!((kind, register.pending.as_ref().unwrap()), (ChangeKind::Voters, &voters(&[1], 0)));
-    let seen = observed(at(1), &held_by_0(voters(&[1], 0)), "2", seen.pods.clone());
+    assert_eq!((kind, register.pending.as_ref().unwrap()), (ChangeKind::Voters, &voters(&[1], 1)));
+    let seen = observed(at(1), &held_by_0(voters(&[1], 1)), "2", seen.pods.clone());
     assert_eq!(plan(spec, &seen, &mut Memory::default()).replicas, 2);
 }
 
@@ -587,11 +587,11 @@ fn the_primary_is_kept_from_being_evicted_only_where_a_drain_would_be_noticed_an
 #[test]
 fn a_drain_that_waits_for_ten_minutes_in_vain_is_let_through() {
     let all = ["node-0", "node-1", "node-2"];
-    let plan = plan_after(MINIMAL, 599_000, |ms| cordoned(ms, 0, &all));
+    let plan = plan_after(MINIMAL, 599_000, |ms| cordoned(ms, 1, &all));
     assert!(plan.changes.protect_primary);
     let waiting = plan.changes.switchover.unwrap();
     assert_eq!((waiting.phase.as_str(), waiting.reason.as_str()), ("Waiting", "node node-0 is being drained"));
-    assert!(!plan_after(MINIMAL, 600_000, |ms| cordoned(ms, 0, &all)).changes.protect_primary);
+    assert!(!plan_after(MINIMAL, 600_000, |ms| cordoned(ms, 1, &all)).changes.protect_primary);
 }
 
 #[test]
@@ -632,7 +632,7 @@ fn a_replica_is_told_to_build_itself_anew_and_the_primary_is_not() {
 fn a_suspended_cluster_leaves_requests_as_they_are() {
     let mut suspended = validated("{instances: 3, storage: {size: 10Gi}, suspend: true}");
     suspended.requests.switchover = Some("shop-1".into());
-    let plan = decide(&suspended, &settled(at(1), "1", 0), &mut Memory::default(), at(1));
+    let plan = decide(&suspended, &settled(at(1), "1", 1), &mut Memory::default(), at(1));
     assert_eq!((plan.action, plan.changes.answers), (Action::Nothing, Vec::new()));
 }
 
@@ -661,7 +661,7 @@ fn a_request_that_meets_a_failover_is_refused_and_one_that_the_register_holds_is
 const PREFERRED: &str = "{instances: 3, storage: {size: 10Gi}, synchronous: {mode: Preferred, replicas: 1}}";
 
 #[test]
-fn preferred_gives_up_its_promise_after_three_seconds_without_replicas_and_takes_it_up_at_once() {
+fn preferred_writes_alone_after_three_seconds_without_replicas_and_waits_for_a_returning_one_at_once() {
     let alone = |ms: u64| {
         let quorum = voters(&[1, 2], 1);
         let pods =
@@ -671,10 +671,7 @@ fn preferred_gives_up_its_promise_after_three_seconds_without_replicas_and_takes
     assert_eq!(plan_after(PREFERRED, 2_000, alone).action, Action::Nothing);
     let plan_alone = plan_after(PREFERRED, 3_000, alone);
     let (kind, register) = changed(&plan_alone).unwrap();
-    assert_eq!(
-        (kind, register.pending.as_ref().map(|set| set.acks), plan_alone.acks),
-        (ChangeKind::Voters, Some(0), 0)
-    );
+    assert_eq!((kind, &register.pending), (ChangeKind::Voters, &Some(voters(&[], 0))));
     let back = plan(PREFERRED, &settled(at(1), "1", 0), &mut Memory::default());
     let (_, register) = changed(&back).unwrap();
     assert_eq!(register.pending, Some(voters(&[1, 2], 1)));

@@ -56,7 +56,7 @@ fn stand_ins(before: &str, after: &str) -> [ValidatedCluster; 2] {
 
 /// The plan for a healthy cluster, in which an instance has just said that the restore is possible.
 fn plan(cluster: &ValidatedCluster) -> Plan {
-    let (seen, mut memory) = (settled(at(1), "1", 0), Memory::default());
+    let (seen, mut memory) = (settled(at(1), "1", 1), Memory::default());
     let answer = RestoreAnswer::Possible { backup_id: "b".into(), timeline: TimelineId(1), stop: None };
     memory.changes.restore = valid(RESTORE).restore.map(|question| Answered { question, answer, at_ms: 0 });
     decide(&fit_to_cluster(cluster, &seen), &seen, &mut memory, at(1))
@@ -88,7 +88,7 @@ fn a_cluster_is_suspended_and_resumed_while_its_spec_is_invalid() {
 
 #[test]
 fn a_cluster_whose_retirement_or_hibernation_is_not_carried_out_keeps_its_instances() {
-    let mut seen = settled(at(1), "1", 0);
+    let mut seen = settled(at(1), "1", 1);
     seen.template.replicas = 3;
     for (before, after) in [(RETIRE, PLAIN), ("instances: 0", PLAIN), (PLAIN, "instances: 0")] {
         for cluster in stand_ins(before, after) {

@@ -18,7 +18,9 @@ use tokio::time::{Instant, sleep};
 use super::{AT_ONCE_MS, ExecuteError, Round};
 use crate::{
     clock::Now,
-    postgres_cluster::decide::{Memory, POLL_MS, PROMOTION_MS, RoleChange, changes::Request, routing::decide_unrouted},
+    postgres_cluster::decide::{
+        Memory, POLL_MS, PROMOTION_MS, RoleChange, changes::Request, routing::decide_unrouted, voters::fit_to_followers,
+    },
 };
 
 /// The winner is asked at least this often whether it takes writes.
@@ -68,7 +70,8 @@ impl Round<'_> {
     ) -> Result<(), ExecuteError> {
         let now = self.context.clock.now();
         let address = self.observed.pod(&winner.pod).and_then(|pod| pod.ip);
-        let next = claimed_register(&seen.register, &winner, address, now);
+        let next =
+            fit_to_followers(self.cluster, self.observed, claimed_register(&seen.register, &winner, address, now));
         if self.replace_if_same(&seen.register, &next).await?.is_none() {
             self.done.requeue_after_ms = AT_ONCE_MS;
             return Ok(());

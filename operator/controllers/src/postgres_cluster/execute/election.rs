@@ -1,20 +1,27 @@
 //! One round of an election. The members replay the archive only where that can change the result, so that an ordinary failover does
 //! not wait for the object store.
 
+use std::time::Duration;
+
 use pgherd_core::{
     agent_api::{SealReport, SealRequest},
     cluster::{
         election::Obstacle,
         failover::Step,
+        fence::find_fence_wait_ms,
         register::{LeaseView, Term},
     },
 };
+use tokio::time::sleep;
 
 use super::Round;
 use crate::postgres_cluster::{
-    decide::{Memory, decide_failover_step, is_forced},
+    decide::{Memory, decide_failover_step, find_mode, is_forced},
     observe::ObservedPod,
 };
+
+/// A round waits for the fence itself if no more milliseconds are left. Another round would first wait for the silent primary's answer.
+const IN_ROUND_MS: u64 = 1_500;
 
 impl Round<'_> {
     /// Collects the seals of these pods. Returns their reports, and the step that follows from them.
@@ -38,7 +45,27 @@ impl Round<'_> {
         if could_improve && let Some(wait) = self.find_replay(pods, &reports, seen, memory).await {
             step = wait;
         }
+        let may_promote = matches!(step, Step::Claim { .. }) || is_forced(self.cluster, &seen.register);
+        if may_promote && let Some(wait) = self.await_fence(&reports, seen, memory).await {
+            step = wait;
+        }
         (reports, step)
+    }
+
+    /// None once the former primary answers no client any more. A longer wait is left to the next rounds.
+    async fn await_fence(&self, reports: &[SealReport], seen: &LeaseView, memory: &Memory) -> Option<Step> {
+        let (observation, view) = (memory.observation.as_ref()?, self.observed.view_over(&seen.register));
+        let wait_ms = find_fence_wait_ms(find_mode(self.cluster), &view, reports, observation, &self.cluster.timings);
+        if wait_ms == 0 {
+            return None;
+        }
+        let left_ms = (observation.now_ms + wait_ms).saturating_sub(self.context.clock.now().monotonic_ms);
+        if left_ms > IN_ROUND_MS {
+            let why = "failover: waiting until the fence has stopped the former primary".to_owned();
+            return Some(Step::Wait { why, recheck_after_ms: Some(left_ms - IN_ROUND_MS) });
+        }
+        sleep(Duration::from_millis(left_ms)).await;
+        None
     }
 
     /// A member that has not reported may have begun a long replay in this very round, which its status from before does not show.

@@ -24,7 +24,7 @@ use super::{ExecuteError, Round};
 use crate::{
     kubernetes::agent_client::AgentCallError,
     postgres_cluster::{
-        decide::{Memory, RoleChange, changes::hibernation::was_asleep, decide_failover_step},
+        decide::{Memory, RoleChange, changes::hibernation::was_asleep, decide_failover_step, find_mode},
         observe::ObservedPod,
     },
     telemetry::error_chain,
@@ -78,11 +78,18 @@ impl Round<'_> {
             ..FailoverNote::default()
         };
         let next = Register { failover: Some(note.clone()), ..register_sealed(&seen.register) };
-        let written = match (reason, &self.observed.register) {
-            (SuspicionReason::LeaseExpired, Some(stored)) => self.replace_exactly(&stored.clone(), &next).await?,
+        let is_renewing = memory.observation.as_ref().is_some_and(|it| it.is_renewed_despite_silence(&note.from));
+        let is_unrenewed = reason == SuspicionReason::LeaseExpired
+            || (find_mode(self.cluster).awaits_fence() && reason != SuspicionReason::Released && !is_renewing);
+        let written = match &self.observed.register {
+            Some(stored) if is_unrenewed => self.replace_exactly(&stored.clone(), &next).await?,
             _ => self.replace_if_same(&seen.register, &next).await?,
         };
         let Some(written) = written else { return Ok(None) };
+        // This write is no renewal, so the age of the last one goes on counting.
+        if let Some(observation) = memory.observation.as_mut().filter(|_| is_unrenewed) {
+            observation.lease_version.clone_from(&written.version);
+        }
         let FailoverNote { from, reason, detect_ms, kind, .. } = note;
         let text = format!(
             "{from} is replaced as primary: {reason} (noticed for {detect_ms} ms); term {} begins",

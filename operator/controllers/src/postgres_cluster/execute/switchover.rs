@@ -158,7 +158,7 @@ impl Round<'_> {
     /// Leads clients away from a holder that must return at once as a standby. Any other holder keeps its route until the successor
     /// serves, because each change of a Service holds up the next one: for a second on most nodes, and for ten on GKE.
     async fn unroute_needed_holder(&mut self, register: &Register) -> Result<(), ExecuteError> {
-        if register.can_spare_holder() {
+        if register.can_spare_holder(self.cluster.may_write_alone()) {
             return Ok(());
         }
         let holder = self.observed.holder_pod().map(|pod| pod.name.as_str());

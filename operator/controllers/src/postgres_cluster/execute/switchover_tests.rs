@@ -32,11 +32,9 @@ use crate::{
             ObservedPod,
             testing::{at, held_by_0, pod, primary, replica, sealed, voters},
         },
-        test_support::{context, validated},
+        test_support::{OFF, context, validated},
     },
 };
-
-const OFF: &str = "{instances: 3, storage: {size: 10Gi}}";
 
 /// A cluster of three whose agents do as the register says.
 struct Shop {
@@ -369,7 +367,7 @@ async fn the_primary_of_a_node_that_is_drained_moves_to_a_node_that_is_not() {
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn a_scale_down_below_the_primary_moves_the_role_to_a_lower_ordinal_first() {
-    let spec = "{instances: 2, storage: {size: 10Gi}}";
+    let spec = "{instances: 2, storage: {size: 10Gi}, synchronous: {mode: 'Off'}}";
     let mut shop = Shop::new(42, spec, voters(&[0, 1], 0), [WELL; 3]).await;
     {
         let mut register = held_by_0(voters(&[0, 1], 0));
@@ -502,7 +500,7 @@ fn show_warming(seen: &mut Observed, warming: Warming) {
 #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
 async fn warming_delays_a_switchover_for_a_bounded_time_and_never_changes_its_outcome() {
     let hangs = Warming::Reading { percent: 10 };
-    let off = "{instances: 3, storage: {size: 10Gi}, postgresql: {cacheWarming: Disabled}}";
+    let off = "{instances: 3, storage: {size: 10Gi}, postgresql: {cacheWarming: Disabled}, synchronous: {mode: 'Off'}}";
     for (net, spec, warms, later, is_drain, seconds) in [
         (200, OFF, true, Warming::Done, false, 1),
         (201, OFF, true, hangs, false, 120),

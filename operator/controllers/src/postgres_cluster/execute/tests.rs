@@ -26,7 +26,7 @@ use crate::{
             ObservedPod,
             testing::{at, held_by_0, pod, replica, sealed, voters},
         },
-        test_support::{context, validated},
+        test_support::{OFF, context, validated},
     },
 };
 
@@ -294,8 +294,7 @@ async fn a_holder_that_renews_between_looking_and_sealing_is_not_sealed() {
     let pki = Pki::default();
     let api = Api::with(&held_by_0(voters(&[1, 2], 0)));
     let client = client(&api);
-    let (context, cluster, mut memory) =
-        (context(&client), validated("{instances: 3, storage: {size: 10Gi}}"), Memory::default());
+    let (context, cluster, mut memory) = (context(&client), validated(OFF), Memory::default());
     let mut plan = Plan::default();
     let mut seen = Observed::default();
     for second in 0..=12 {
@@ -324,7 +323,7 @@ async fn without_a_quorum_a_replica_that_is_ahead_is_waited_for_until_it_has_rep
         serve_slowly(&pki, &api, (net, 2), 0x300_0900, Duration::from_secs(seconds)).await;
         api.lock().unwrap().lease = Api::with(&sealing).lock().unwrap().lease.clone();
         let client = client(&api);
-        let (context, cluster) = (context(&client), validated("{instances: 3, storage: {size: 10Gi}}"));
+        let (context, cluster) = (context(&client), validated(OFF));
         let mut pods = pods_without_primary(net);
         if let (true, Some(status)) = (ahead, &mut pods[2].answer) {
             status.received_lsn = Lsn(0x300_0900);

@@ -105,8 +105,10 @@ impl Round<'_> {
         if !self.limits.permit(&plan.action) {
             plan.action = Action::Nothing;
         }
+        // The only action that a suspended cluster plans is a change of its voters.
+        let is_left_alone = cluster.suspended && plan.action == Action::Nothing;
         let executed: Result<Option<Executed>, ExecuteError> =
-            if cluster.suspended { Ok(None) } else { self.execute(&plan, &observed, memory).await.map(Some) };
+            if is_left_alone { Ok(None) } else { self.execute(&plan, &observed, memory).await.map(Some) };
         // Applying must not take back a selector that this round has set.
         observed.pins = match &executed {
             Ok(Some(executed)) => executed.pins.clone(),

@@ -13,8 +13,8 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::PRIMARY_AVAILABLE,
         postgres_cluster::{
-            MemberPhase, MemberStatus, MirrorStatus, RequestStatus, RolloutStatus, StandbyPhase, SynchronousMode,
-            UpgradePhase, UpgradeStatus,
+            MemberPhase, MemberStatus, MirrorStatus, RequestStatus, RolloutStatus, StandbyPhase, UpgradePhase,
+            UpgradeStatus,
         },
         shared::Condition,
     },
@@ -166,12 +166,15 @@ impl StatusInput<'_> {
         self.cluster.instances.saturating_sub(u32::from(self.kept().is_some()))
     }
 
-    /// A replica streams and is to become a voter.
+    /// The voters are still to be changed, usually because a replica has begun to stream.
     pub(super) fn awaits_voters(&self, register: &Register) -> bool {
+        if let Some(chosen) = &self.plan.voters {
+            return *chosen != register.quorum;
+        }
         let votes = |member: &MemberId| register.quorum.voters.iter().any(|voter| voter.member == *member);
         let mut members =
             self.replicas().filter(|pod| self.replica_streams(pod)).filter_map(|pod| pod.status()?.member.as_ref());
-        // Nobody changes the voters of a suspended cluster.
+        // In these modes, nobody changes the voters of a suspended cluster.
         !self.cluster.suspended && members.any(|member| !votes(member))
     }
 
@@ -201,10 +204,7 @@ impl StatusInput<'_> {
 
     /// The W that the register should have.
     pub(super) fn wanted_acks(&self) -> u32 {
-        match self.cluster.synchronous_mode {
-            SynchronousMode::Preferred => self.plan.acks,
-            SynchronousMode::Off | SynchronousMode::Required => self.cluster.acks,
-        }
+        self.plan.voters.as_ref().map_or(self.cluster.acks, |chosen| chosen.acks)
     }
 
     fn lease_is_fresh(&self) -> bool {

@@ -10,7 +10,7 @@ use pgherd_crds::{
     Reason,
     v1alpha1::{
         conditions::{COMMITS_SPAN_ZONES, PRIMARY_PLACED},
-        postgres_cluster::PreferenceStatus,
+        postgres_cluster::{PreferenceStatus, SynchronousMode},
     },
 };
 
@@ -100,7 +100,8 @@ fn describe_wait(input: &StatusInput<'_>, target: &Candidate, obstacle: &ReturnO
 /// Only there while it is False.
 pub(super) fn commits_span_zones(input: &StatusInput<'_>) -> Option<Draft> {
     let StatusInput { cluster, observed, .. } = *input;
-    if cluster.acks == 0 || cluster.instances == 0 || observed.places.is_denied {
+    // Mode `Preferred` leaves such replicas out of the voters by itself.
+    if cluster.synchronous_mode != SynchronousMode::Required || cluster.instances == 0 || observed.places.is_denied {
         return None;
     }
     let placed = Vec::from_iter(observed.pods.iter().filter_map(|pod| Some((pod, observed.places.of(pod)?))));

@@ -45,7 +45,7 @@ use crate::{
         },
         problem::ApplyProblem,
         secrets::SecretsReport,
-        test_support::{FULL, MINIMAL, cluster, validated},
+        test_support::{FULL, MINIMAL, OFF, cluster, validated},
     },
 };
 
@@ -150,7 +150,7 @@ fn events(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> Vec<&'sta
 
 #[test]
 fn a_settled_cluster_is_ready_and_its_status_stays_the_same() {
-    for (spec, acks) in [(MINIMAL, 0), (REQUIRED, 1)] {
+    for (spec, acks) in [(MINIMAL, 1), (OFF, 0), (REQUIRED, 1)] {
         let mut round = Round::new(spec, settled(at(1), "1", acks));
         let status = round.next();
         assert_eq!(value(&status, "Ready"), ("True", "Ready"));
@@ -177,7 +177,7 @@ fn what_refuses_an_instance_its_pod_is_told_and_what_is_waited_for_is_told_once(
 
 #[test]
 fn collations_of_another_version_are_told_until_the_primary_says_that_they_are_none() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let mut with = |stale: Option<&[&str]>| {
         if let Some(status) = &mut round.observed.pods[0].answer {
             status.stale_collations = stale.map(|names| names.iter().map(|name| (*name).to_owned()).collect());
@@ -198,7 +198,7 @@ fn collations_of_another_version_are_told_until_the_primary_says_that_they_are_n
 
 #[test]
 fn a_replica_on_another_kind_of_processor_is_reported_like_another_sort_order() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let other = serde_json::json!({"madeOn": "amd64", "now": "arm64", "databases": ["app"]});
     round.observed.pods[0].answer.as_mut().unwrap().stale_collations = Some(Vec::new());
     round.observed.pods[1].answer.as_mut().unwrap().health.other_processor = serde_json::from_value(other).unwrap();
@@ -211,7 +211,7 @@ fn a_replica_on_another_kind_of_processor_is_reported_like_another_sort_order() 
 
 #[test]
 fn roles_whose_commits_wait_for_nobody_are_named_where_commits_are_to_wait() {
-    for (spec, acks, named) in [(MINIMAL, 0, false), (REQUIRED, 1, true)] {
+    for (spec, acks, named) in [(OFF, 0, false), (MINIMAL, 1, true), (REQUIRED, 1, true)] {
         let mut round = Round::new(spec, settled(at(1), "1", acks));
         let mut with = |weak: Option<&[&str]>| {
             if let Some(status) = &mut round.observed.pods[0].answer {
@@ -229,7 +229,7 @@ fn roles_whose_commits_wait_for_nobody_are_named_where_commits_are_to_wait() {
 
 #[test]
 fn what_takes_effect_with_a_restart_is_said_and_no_reason_to_be_unready() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.observed.template.revision = Some("r1".to_owned());
     assert_eq!(value(&round.status(), "InstancesCurrent"), ("True", "Current"));
     round.observed.pods[2].revision = Some("r0".to_owned());
@@ -247,7 +247,7 @@ fn what_takes_effect_with_a_restart_is_said_and_no_reason_to_be_unready() {
 
 #[test]
 fn volumes_that_do_not_have_their_size_are_told_and_no_reason_to_be_unready() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     assert_eq!(round.status().attention, None);
     round.applied.volumes = Some(ApplyProblem::new(Reason::VolumeExpansionRefused, "set spec.storage.size back"));
     let status = round.status();
@@ -259,7 +259,7 @@ fn volumes_that_do_not_have_their_size_are_told_and_no_reason_to_be_unready() {
 
 #[test]
 fn what_is_lowered_is_named_on_the_primary_first_and_what_alter_system_sets_always() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let change = |round: &mut Round, ordinal: usize, raised: bool, altered: &[&str]| {
         let Some(status) = &mut round.observed.pods[ordinal].answer else { panic!("it answers") };
         status.raised_parameters = raised.then(|| "max_connections".to_owned()).into_iter().collect();
@@ -287,7 +287,7 @@ fn what_is_lowered_is_named_on_the_primary_first_and_what_alter_system_sets_alwa
 
 #[test]
 fn what_nobody_can_use_is_said_while_it_is_so() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let mut with = |databases: Option<&[&str]>, roles: Option<&[&str]>| {
         let own = |names: Option<&[&str]>| names.map(|names| names.iter().map(|name| (*name).to_owned()).collect());
         let Some(status) = &mut round.observed.pods[0].answer else { panic!("it answers") };
@@ -306,7 +306,7 @@ fn what_nobody_can_use_is_said_while_it_is_so() {
 
 #[test]
 fn what_postgresql_does_not_take_is_named_by_its_field_and_no_reason_to_be_unready() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     for pod in &mut round.observed.pods {
         if let Some(status) = &mut pod.answer {
             status.refused_parameters = vec!["work_mem: invalid value for parameter \"work_mem\": \"lots\"".to_owned()];
@@ -323,7 +323,7 @@ fn what_postgresql_does_not_take_is_named_by_its_field_and_no_reason_to_be_unrea
 
 #[test]
 fn a_primary_that_is_not_routed_to_is_not_available() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.observed.pods[0].role = None;
     assert_eq!(value(&round.status(), "PrimaryAvailable").0, "False");
     assert_eq!(value(&round.status(), "Ready").0, "False");
@@ -334,7 +334,7 @@ fn a_primary_that_is_not_routed_to_is_not_available() {
 
 #[test]
 fn a_replica_on_another_timeline_is_not_ready() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let mut stale = round.observed.pods[2].status().unwrap().clone();
     stale.history = Some(pgherd_core::postgres::timeline::TimelineHistory::root(TimelineId(2)));
     round.observed.pods[2] = pod(2, Some("replica"), Some(stale));
@@ -345,7 +345,7 @@ fn a_replica_on_another_timeline_is_not_ready() {
 
 #[test]
 fn a_missed_answer_does_not_make_the_status_flicker_but_a_long_silence_shows() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let status = round.next();
     round.observed.pods[2] = pod(2, Some("replica"), None);
     for _ in 0..3 {
@@ -360,7 +360,7 @@ fn a_missed_answer_does_not_make_the_status_flicker_but_a_long_silence_shows() {
 
 #[test]
 fn how_a_replica_was_built_is_remembered_for_the_same_data_directory_only() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let plain = round.observed.pods[2].status().unwrap().clone();
     let mut built = plain.clone();
     built.source = Some(SourceReport {
@@ -385,7 +385,7 @@ fn how_a_replica_was_built_is_remembered_for_the_same_data_directory_only() {
 
 #[test]
 fn an_image_that_cannot_be_pulled_stalls_with_its_name() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let problem = PodProblem {
         reason: Reason::ImagePullBackOff,
         message: "container postgres of image no/where: not found".into(),
@@ -401,7 +401,7 @@ fn an_image_that_cannot_be_pulled_stalls_with_its_name() {
 
 #[test]
 fn an_agent_that_gave_up_is_quoted() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let mut failed = empty_agent(1);
     (failed.phase, failed.message) = (Phase::Failed, "the image has no PostgreSQL server programs".into());
     round.observed.pods[1] = pod(1, None, Some(failed));
@@ -468,7 +468,7 @@ fn who_is_chosen_again_and_does_not_become_primary_is_named() {
 
 #[test]
 fn a_new_cluster_is_ready_once_its_voters_are_settled_and_stays_so_while_others_join() {
-    for (spec, acks) in [(MINIMAL, 0), (REQUIRED, 1)] {
+    for (spec, acks) in [(OFF, 0), (REQUIRED, 1)] {
         let mut round = Round::new(spec, settled(at(1), "1", acks));
         let mut with = |quorum: VoterSet, pending: Option<VoterSet>| {
             let register = &mut round.observed.register.as_mut().unwrap().view.register;
@@ -486,6 +486,17 @@ fn a_new_cluster_is_ready_once_its_voters_are_settled_and_stays_so_while_others_
         assert_eq!(with(voters(&[1], acks), None), ready);
         assert_eq!(with(voters(&[1, 2], acks), Some(voters(&[1, 2], acks + 1))), changing, "another promise");
     }
+}
+
+#[test]
+fn by_default_a_new_cluster_is_ready_once_commits_wait_and_an_existing_one_stays_ready_until_then() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    round.plan.voters = Some(voters(&[2], 1));
+    assert_eq!(value(&round.next(), "Ready"), ("False", "ChangingVoters"));
+    round.register().quorum = voters(&[2], 1);
+    assert_eq!(value(&round.next(), "Ready").0, "True", "a replica that is left out need not vote");
+    round.register().quorum = voters(&[1, 2], 0);
+    assert_eq!(value(&round.next(), "Ready").0, "True");
 }
 
 #[test]
@@ -517,7 +528,7 @@ fn what_a_former_primary_has_yet_to_archive_is_named() {
 
 #[test]
 fn what_is_waited_for_has_no_number_that_changes() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.observed.pods[0].role = None;
     round.plan.note = Some("shop-0 has not answered for 1234 ms".into());
     let message = condition(&round.status(), "Ready").message.clone();
@@ -527,7 +538,7 @@ fn what_is_waited_for_has_no_number_that_changes() {
 #[test]
 fn a_refused_spec_keeps_the_rest_of_the_status() {
     let mut refused = cluster(MINIMAL);
-    refused.status = Some(Round::new(MINIMAL, settled(at(1), "1", 0)).status());
+    refused.status = Some(Round::new(MINIMAL, settled(at(1), "1", 1)).status());
     let status = build_stalled_status(&refused, None, Reason::InvalidSpec, "instances is 0", at(5_000));
     assert_eq!(
         (value(&status, "Ready"), value(&status, "Stalled")),
@@ -554,12 +565,12 @@ fn a_cluster_that_waits_for_a_backup_is_reconciling_and_not_stalled() {
 fn preferred_shows_what_commits_wait_for_now_and_is_ready_as_long_as_that_is_all_there_is_to_have() {
     let spec = "{instances: 3, storage: {size: 10Gi}, synchronous: {mode: Preferred, replicas: 2}}";
     let mut round = Round::new(spec, settled(at(1), "1", 1));
-    round.plan.acks = 1;
+    round.plan.voters = Some(voters(&[1, 2], 1));
     let status = round.status();
     let shown = status.synchronous.clone().unwrap();
     assert_eq!((shown.mode, shown.replicas, shown.effective), (round.cluster.synchronous_mode, 2, 1));
     assert_eq!(value(&status, "Ready").0, "True");
-    round.plan.acks = 2;
+    round.plan.voters = Some(voters(&[1, 2], 2));
     assert_eq!(value(&round.status(), "Ready"), ("False", "ChangingVoters"));
     // The primary applies what is pending: the weaker of the two holds.
     round.observed.register.as_mut().unwrap().view.register.pending = Some(voters(&[1, 2], 0));
@@ -577,7 +588,7 @@ fn what_the_old_primary_had_of_its_own_is_added_to_the_record_and_stays() {
         },
     };
     use pgherd_crds::v1alpha1::postgres_cluster::FailoverCandidate;
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let register = &mut round.observed.register.as_mut().unwrap().view.register;
     (register.term, register.seal_term) = (Term(2), Term(2));
     let candidate = FailoverCandidate { pod: "shop-0".into(), timeline: Some(1), ..FailoverCandidate::default() };
@@ -609,7 +620,7 @@ fn what_the_old_primary_had_of_its_own_is_added_to_the_record_and_stays() {
 fn the_outcome_of_a_switchover_is_told_from_the_register() {
     use pgherd_core::cluster::register::{FailoverKind, FailoverNote, Handover};
     use pgherd_crds::v1alpha1::postgres_cluster::SwitchoverStatus;
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let running = SwitchoverStatus { phase: "Running".into(), reason: "why".into(), ..SwitchoverStatus::default() };
     round.cluster.status.switchover = Some(running.clone());
     let register = |round: &mut Round| round.observed.register.as_mut().unwrap().view.register.clone();

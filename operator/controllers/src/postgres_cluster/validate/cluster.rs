@@ -314,7 +314,13 @@ impl ValidatedCluster {
     /// The W that a new cluster begins with: in mode `Preferred` nobody is there yet who could be waited for.
     #[must_use]
     pub fn first_acks(&self) -> u32 {
-        if self.synchronous_mode == SynchronousMode::Preferred { 0 } else { self.acks }
+        if self.may_write_alone() { 0 } else { self.acks }
+    }
+
+    /// The voters follow the replicas that are there, and the primary writes alone if none is left.
+    #[must_use]
+    pub fn may_write_alone(&self) -> bool {
+        self.synchronous_mode == SynchronousMode::Preferred
     }
 }
 

@@ -29,7 +29,8 @@ fn fields(spec: &str) -> Vec<String> {
 fn a_minimal_spec_gets_the_defaults() {
     let valid = validated(MINIMAL);
     assert_eq!(valid.image, "registry/pg:17");
-    assert_eq!((valid.acks, valid.synchronous_mode), (0, SynchronousMode::Off));
+    assert_eq!((valid.acks, valid.synchronous_mode), (1, SynchronousMode::Preferred));
+    assert_eq!(validated("{instances: 1, storage: {size: 10Gi}}").acks, 0);
     assert_eq!((valid.failover_delay_ms, valid.failover_max_lag), (0, None));
     assert_eq!((valid.store.is_none(), &valid.bootstrap), (true, &Bootstrap::Initdb));
     assert_eq!(valid.selector(), "pgherd.dev/cluster=shop");

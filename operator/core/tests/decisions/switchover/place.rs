@@ -19,6 +19,7 @@ fn candidate(ordinal: u32, streamed_ms: u64) -> Candidate {
 fn decide(scene: &Scene, candidates: &[Candidate], change: impl FnOnce(&mut ReturnInput<'_>)) -> ReturnVerdict {
     let view = view(&scene.register, &scene.pods);
     let mut input = ReturnInput {
+        mode: Mode::Required,
         view: &view,
         candidates,
         barred: &scene.barred,

@@ -7,6 +7,7 @@ use pgherd_core::cluster::{
 
 use super::{Action, ChangeKind, Plan, PlanInput};
 use crate::postgres_cluster::decide::routing::decide_roles;
+use crate::postgres_cluster::decide::voters::fit_to_followers;
 
 /// While the primary stops, the register is looked at this often, in milliseconds.
 pub(super) const STOPPING_MS: u64 = 200;
@@ -55,7 +56,13 @@ pub(super) fn plan_step(
         plan.changes.check.get_or_insert(Check { pod: pod.clone(), question });
     }
     match step {
-        InPlaceStep::Write { register, .. } => plan.action = Action::Change { register, kind: ChangeKind::InPlace },
+        InPlaceStep::Write { mut register, .. } => {
+            // New data has no replica yet.
+            if register.quorum.voters.is_empty() {
+                *register = fit_to_followers(input.cluster, input.observed, *register);
+            }
+            plan.action = Action::Change { register, kind: ChangeKind::InPlace };
+        }
         InPlaceStep::Await { phase: InPlacePhase::Stopping, .. } => plan.requeue_after_ms = STOPPING_MS,
         InPlaceStep::Await { .. } => {}
         _ => return false,

@@ -17,6 +17,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::{PreferenceStatus, RolloutPhase, Up
 
 use self::stored::{read_record, write_record};
 use super::{Action, Plan, PlanInput, PlannedAction, SwitchoverStep};
+use crate::postgres_cluster::decide::find_mode;
 use crate::postgres_cluster::{observe::ObservedPod, validate::ValidatedPreference};
 
 /// Where the primary is, compared with `spec.primary`.
@@ -90,6 +91,7 @@ pub(super) fn plan_place(
         None => None,
         Some(place) if place.is_preferred => Some(Placement::Preferred),
         Some(_) => Some(Placement::Elsewhere(decide_return(&ReturnInput {
+            mode: find_mode(input.cluster),
             view: input.view,
             candidates: &candidates,
             barred,

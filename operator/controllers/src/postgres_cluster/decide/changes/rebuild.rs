@@ -2,7 +2,7 @@
 //! `pgherd_core`. The request is dropped before it is carried out: at most once, and never again by an old manifest.
 
 use pgherd_core::cluster::{
-    rebuild::{RebuildRequest, decide_rebuild},
+    rebuild::{RebuildRequest, check_commits_go_on, decide_rebuild},
     removal::RemovalError,
 };
 use pgherd_crds::names::keys;
@@ -17,14 +17,30 @@ use super::{
 pub(super) fn plan_rebuild(input: &PlanInput<'_>, plan: &mut Plan) {
     let Some(value) = input.cluster.requests.rebuild.clone() else { return };
     let request = Request { key: keys::REBUILD, value };
-    let allowed = decide_rebuild(input.view, &request.value).map_err(|why| why.to_string());
-    match allowed.and_then(|()| spare_lasting_copy(input, RebuildRequest::parse(&request.value).pod)) {
+    match check_request(input, &request.value).map(|pod| check_commits_go_on(input.view, pod)) {
         Err(why) => plan.changes.answers.push(Answer { request, refused: Some(why) }),
-        Ok(()) if plan.action == Action::Nothing && plan.stalled.is_none() => {
+        // In mode `Preferred`, the request itself takes the instance out of the voters.
+        Ok(Err(_)) if plan.voters.is_some() => {}
+        Ok(Err(why)) => plan.changes.answers.push(Answer { request, refused: Some(why.to_string()) }),
+        Ok(Ok(())) if plan.action == Action::Nothing && plan.stalled.is_none() => {
             plan.action = Action::Planned(PlannedAction::Rebuild(request))
         }
-        Ok(()) => {}
+        Ok(Ok(())) => {}
     }
+}
+
+/// The pod that is built anew as soon as commits can do without it.
+#[must_use]
+pub fn find_rebuilt_pod<'a>(input: &PlanInput<'a>) -> Option<&'a str> {
+    let request = input.cluster.requests.rebuild.as_deref().filter(|_| !input.cluster.suspended)?;
+    check_request(input, request).ok()
+}
+
+/// The pod that the request names, or why it is refused.
+fn check_request<'a>(input: &PlanInput<'_>, request: &'a str) -> Result<&'a str, String> {
+    decide_rebuild(input.view, request).map_err(|why| why.to_string())?;
+    let pod = RebuildRequest::parse(request).pod;
+    spare_lasting_copy(input, pod).map(|()| pod)
 }
 
 /// An agent does not see claims, and deletes its old data directory once the primary serves. So a replica that streams is not rebuilt while
@@ -47,7 +63,7 @@ mod tests {
 
     #[test]
     fn a_streaming_replica_is_not_rebuilt_while_the_claim_of_the_primary_is_being_deleted() {
-        let (mut cluster, mut seen) = (validated(MINIMAL), settled(at(1), "1", 0));
+        let (mut cluster, mut seen) = (validated(MINIMAL), settled(at(1), "1", 1));
         cluster.requests.rebuild = Some("shop-1".to_owned());
         delete_claim(&mut seen.pods[0]);
         let answers = decide(&cluster, &seen, &mut Memory::default(), at(1)).changes.answers;

@@ -38,7 +38,7 @@ impl Cluster {
             generation: 1,
             published: PostgresClusterStatus { system_id: Some("7".to_owned()), ..PostgresClusterStatus::default() },
             memory: Memory::default(),
-            seen: settled(at(1), "1", 0),
+            seen: settled(at(1), "1", 1),
             now_ms: 1,
             restarted: Vec::new(),
             is_put_back: false,
@@ -73,7 +73,7 @@ impl Cluster {
         let config = build_instance_config(&cluster, 3).revision;
         self.seen.template.config = Some(config.clone());
         self.seen.read_at_ms = self.now_ms;
-        self.seen.register = settled(at(self.now_ms), &self.now_ms.to_string(), 0).register;
+        self.seen.register = settled(at(self.now_ms), &self.now_ms.to_string(), 1).register;
         for pod in &mut self.seen.pods {
             if let Some(status) = &mut pod.answer {
                 status.config = Some(config.clone());

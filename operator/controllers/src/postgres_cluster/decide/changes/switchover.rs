@@ -25,7 +25,7 @@ use pgherd_crds::{
 };
 
 use super::{Action, ChangesMemory, Plan, PlanInput, PlannedAction, PlannedChanges, WarmingWait, place};
-use crate::postgres_cluster::observe::ObservedPod;
+use crate::postgres_cluster::{decide::find_mode, observe::ObservedPod};
 
 /// A node that is to be drained while no replica can take over is let go after this many milliseconds: managed services
 /// give up on a drain after a quarter of an hour or more.
@@ -203,6 +203,7 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
     let time_limit_ms = TIMEOUT_MS + if memory.warming.is_some() { wish.cause.warming_timeout_ms() } else { 0 };
     let verdict = decide_switchover(&SwitchoverInput {
         view: input.view,
+        mode: find_mode(input.cluster),
         target: wish.target.as_deref(),
         barred: &barred(input),
         preferred: plan.changes.place.as_ref().map(|place| place.preferred.as_slice()).unwrap_or_default(),

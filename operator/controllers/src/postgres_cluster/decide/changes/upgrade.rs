@@ -7,6 +7,7 @@ use pgherd_core::{
     agent_api::UpgradeAnswer,
     cluster::{
         changes::Change,
+        in_place::{InPlacePhase, InPlaceStep},
         rollout::window::{is_time, next_opening},
         upgrade::{UpgradeInput, decide_upgrade},
     },
@@ -23,7 +24,11 @@ use super::{
     claims::find_indispensable,
     in_place::{AWAITS_VALID_SPEC, Question, STOPPING_MS, plan_step},
 };
-use crate::postgres_cluster::{decide::Stall, observe::ObservedPod, validate::PendingUpgrade};
+use crate::postgres_cluster::{
+    decide::{Stall, voters::decide_voters_anywhere},
+    observe::ObservedPod,
+    validate::PendingUpgrade,
+};
 
 /// Adds the step; true if nothing else is to be decided in this round.
 pub fn plan_upgrade(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) -> bool {
@@ -32,15 +37,25 @@ pub fn plan_upgrade(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan)
     let pending = input.cluster.upgrade.as_ref().filter(|pending| register.upgraded_to() != Some(pending.version));
     let held = pending.and_then(|pending| find_hold(input, pending, plan.changes.turn.why_waiting(Change::Upgrade)));
     let wanted = pending.filter(|_| held.is_none());
+    let answer = wanted.and_then(|pending| find_answer(input, memory, pending));
     let step = decide_upgrade(&UpgradeInput {
         wanted: wanted.map(|pending| pending.version),
         is_cancelled: pending.is_none(),
         goes_back: wanted.is_some_and(|pending| pending.goes_back),
         view: input.view,
         observation,
-        answer: wanted.and_then(|pending| find_answer(input, memory, pending)),
+        answer,
         take_over_ms: input.cluster.timings.take_over_ms,
     });
+    let step = match step {
+        InPlaceStep::Write { phase: InPlacePhase::Stopping, .. }
+            if answer == Some(&UpgradeAnswer::Possible) && plan.voters.is_some() && lacks_way_back(input) =>
+        {
+            plan.voters = decide_voters_anywhere(input, memory).or(plan.voters.take());
+            InPlaceStep::Wait { why: "it begins once two replicas vote, so that one can keep the way back".to_owned() }
+        }
+        step => step,
+    };
     plan.changes.upgrade = describe(input, &step).or(held);
     let question = wanted.map(|pending| Question::Upgrade { version: pending.version, image: pending.image.clone() });
     let status = plan.changes.upgrade.as_ref();
@@ -50,6 +65,12 @@ pub fn plan_upgrade(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan)
     }
     let note = status.map(|upgrade| format!("upgrade to PostgreSQL {}: {}", upgrade.version, upgrade.phase));
     plan_step(input, step, question, note, plan) || restart_for_image(input, plan)
+}
+
+/// One of the voters keeps the data from before an upgrade, and mode `Preferred` may have left that replica out.
+fn lacks_way_back(input: &PlanInput<'_>) -> bool {
+    let register = input.view.register;
+    input.cluster.instances >= 3 && (register.pending.is_some() || register.choose_kept().is_none())
 }
 
 /// What the primary said. It does not stop for an upgrade whose container has ended since.

@@ -164,7 +164,7 @@ fn retired() -> ValidatedCluster {
 }
 
 fn serving(change: impl FnOnce(&mut InstanceStatus)) -> Observed {
-    let mut seen = settled(at(1), "v", 0);
+    let mut seen = settled(at(1), "v", 1);
     seen.template.replicas = 3;
     change(seen.pods[0].answer.as_mut().unwrap());
     seen

@@ -14,15 +14,15 @@ pub(super) fn find_refusal(input: &StatusInput<'_>) -> Option<Why> {
     let order = format!("kubectl annotate pgc {name} -n {namespace} --overwrite {}={uid}", keys::START_EMPTY);
     Some(match refusal {
         EmptyStartRefusal::StoreFails(_) => {
-            let message = format!("{refusal}. pgherd keeps asking. To start empty without an answer, run: {order}");
+            let message = format!("{refusal}. pgherd keeps asking. To start empty without an answer, run:\n{order}");
             why(Reason::WaitingForStore, message)
         }
         EmptyStartRefusal::BackupsFound(found) => {
             let patch = build_restore_patch(backup, name, namespace, found);
             let message = format!(
-                "{found}, so the cluster does not start empty.\n\
-                 To restore them, run: kubectl patch pgc {name} -n {namespace} --type=merge -p '{patch}'\n\
-                 To start empty this one time, run: {order}\n\
+                "{found}, so the cluster does not start empty. To restore them, run:\n\
+                 kubectl patch pgc {name} -n {namespace} --type=merge -p '{patch}'\n\
+                 To start empty this one time, run:\n{order}\n\
                  For a throwaway cluster that always starts empty, set spec.backup.restoreOnCreate to Never"
             );
             why(Reason::BackupsFound, message)

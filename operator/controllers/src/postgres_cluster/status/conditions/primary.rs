@@ -4,10 +4,7 @@ use pgherd_core::{
     agent_api::Phase,
     cluster::register::{FailoverKind, Register},
 };
-use pgherd_crds::{
-    Reason,
-    v1alpha1::{conditions::PRIMARY_AVAILABLE, postgres_cluster::SynchronousMode},
-};
+use pgherd_crds::{Reason, v1alpha1::conditions::PRIMARY_AVAILABLE};
 
 use super::{Draft, RETIRED, StatusInput, cleanup::cleanup_proceeds, said, serving, slowness::explain_stall};
 use crate::{
@@ -127,7 +124,7 @@ fn explain_waiting_commits(input: &StatusInput<'_>, register: &Register) -> Opti
     let has_not_begun = set.voters.is_empty() && !input.was_true(PRIMARY_AVAILABLE);
     let is_known = input.published(PRIMARY_AVAILABLE).is_some_and(|known| known.reason == Reason::CommitsWait);
     (waited_ms >= TOLERATED_WAIT_MS || has_not_begun || is_known).then(|| {
-        if input.cluster.synchronous_mode == SynchronousMode::Preferred {
+        if input.cluster.may_write_alone() {
             return "commits wait until pgherd has stopped counting the replicas that do not stream".to_owned();
         }
         format!(

@@ -128,6 +128,11 @@ fn find_unsettled_voters(input: &StatusInput<'_>) -> Option<Why> {
     let register = input.observed.register()?;
     // Once it was Ready, a replica that joins or leaves the voters stops nothing.
     let is_new = !input.was_true(READY) && (register.pending.is_some() || input.awaits_voters(register));
+    // In mode `Preferred`, W follows the replicas without any change of the spec, and that stops nothing either.
+    let is_unedited = input.cluster.status.observed_generation == Some(input.cluster.generation);
+    if input.plan.voters.is_some() && input.was_true(READY) && is_unedited {
+        return None;
+    }
     if is_new || register.sets().any(|set| set.acks != input.wanted_acks()) {
         let message = "the set of voters, which commits wait for and elections go by, is being changed";
         return Some(why(Reason::ChangingVoters, message));

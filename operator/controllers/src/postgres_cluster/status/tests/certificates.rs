@@ -10,7 +10,7 @@ const DAY_MS: u64 = 86_400_000;
 
 #[test]
 fn a_certificate_is_listed_and_asks_for_attention_weeks_before_it_expires() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let validity = Validity { from: at(0).wall, until: at(90 * DAY_MS).wall };
     round.secrets.certificates.used.push(UsedCertificate { secret: "shop-cert".into(), key: "tls.crt", validity });
     let statuses = [74, 76, 91].map(|day| {

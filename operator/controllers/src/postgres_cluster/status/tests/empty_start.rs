@@ -18,7 +18,7 @@ fn with_store(backup: &str, more: &str) -> String {
 }
 
 fn refusing(refusal: EmptyStartRefusal, phase: Phase) -> Round {
-    let mut round = Round::new(&with_store("", ""), settled(at(1), "1", 0));
+    let mut round = Round::new(&with_store("", ""), settled(at(1), "1", 1));
     round.register().system_id = None;
     let resume = Some(ResumeStatus { refusal: Some(refusal), ..ResumeStatus::default() });
     round.observed.pods[0].answer = Some(Box::new(InstanceStatus { phase, resume, ..empty_agent(0) }));
@@ -73,7 +73,7 @@ fn a_throwaway_cluster_and_the_target_of_a_migration_need_no_order() {
     ] {
         assert!(!is_guarded(&spec, ""), "{spec}");
     }
-    assert_eq!(Round::new(&with_store("restoreOnCreate: Never", ""), settled(at(1), "1", 0)).cluster.resume, None);
+    assert_eq!(Round::new(&with_store("restoreOnCreate: Never", ""), settled(at(1), "1", 1)).cluster.resume, None);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_store_that_fails_is_named_at_once_and_stalls_the_cluster_only_if_that_lasts
 
 #[test]
 fn only_a_cluster_without_an_earlier_status_gets_automatic_backups_by_default() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.cluster.status = PostgresClusterStatus::default();
     assert!(round.next().automatic_backups_by_default && round.next().automatic_backups_by_default);
     // A standby of an earlier release has a status, but no system identifier.

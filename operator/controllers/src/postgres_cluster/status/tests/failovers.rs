@@ -26,7 +26,7 @@ fn fail_over(round: &mut Round, uid: &str) -> PostgresClusterStatus {
 
 #[test]
 fn a_failover_has_its_cause_and_its_time_without_writes_and_ten_are_kept() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(OFF, settled(at(1), "1", 0));
     round.next();
     let deleted = fail_over(&mut round, "new").last_failover.unwrap();
     assert_eq!(
@@ -71,7 +71,7 @@ fn an_open_election_names_who_is_ahead_and_who_is_missing() {
 #[test]
 fn a_round_that_is_still_failing_over_does_not_leave_the_cluster_ready() {
     let mut shop = cluster(MINIMAL);
-    shop.status = Some(Round::new(MINIMAL, settled(at(1), "1", 0)).next());
+    shop.status = Some(Round::new(MINIMAL, settled(at(1), "1", 1)).next());
     let status = build_outage_status(&shop, Reason::FailingOver, at(2_000)).unwrap();
     assert_eq!([value(&status, "Ready"), value(&status, "PrimaryAvailable")], [("False", "FailingOver"); 2]);
     assert_eq!(status.ready_instances.as_deref(), Some("0/3"));
@@ -81,7 +81,7 @@ fn a_round_that_is_still_failing_over_does_not_leave_the_cluster_ready() {
 
 #[test]
 fn a_switchover_raises_no_warning() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let before = round.next();
     round.register().handover = Some(Handover { target: None, reason: "drain".into(), retirement: None });
     round.register().released = true;
@@ -94,7 +94,7 @@ fn a_switchover_raises_no_warning() {
 
 #[test]
 fn a_second_refusal_can_be_told_from_the_first() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let mut refuse = |value: &str| {
         round.plan.changes.switchover =
             Some(SwitchoverStatus { phase: "Refused".into(), ..SwitchoverStatus::default() });
@@ -113,7 +113,7 @@ fn a_second_refusal_can_be_told_from_the_first() {
 
 #[test]
 fn an_operator_that_began_to_lead_during_the_outage_counts_it_from_the_first_sign() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let decided_at = at(round.observed.read_at_ms).wall.to_string();
     round.memory.last_failover =
         Some(LastFailover { term: 1, at: decided_at, detect_ms: 7_000, seal_ms: 300, ..LastFailover::default() });
@@ -123,7 +123,7 @@ fn an_operator_that_began_to_lead_during_the_outage_counts_it_from_the_first_sig
 
 #[test]
 fn what_a_failover_lost_is_kept_after_the_next_change_of_the_primary() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let lossy =
         LastFailover { term: 1, possible_loss_bytes: 4_096, divergent_bytes: Some(120), ..LastFailover::default() };
     round.cluster.status.last_failover = Some(lossy);
@@ -133,7 +133,7 @@ fn what_a_failover_lost_is_kept_after_the_next_change_of_the_primary() {
 
 #[test]
 fn a_container_that_ran_out_of_memory_is_reported_once_although_no_failover_follows() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let mut restart = |at_ms, for_memory| {
         let pod = &mut round.observed.pods[1];
         pod.last_crash = Some(Crash { at: at(at_ms).wall, why: "its container ended".into() });

@@ -33,7 +33,7 @@ fn says(type_: &str, status: &str, reason: &str, next_ms: Option<u64>) -> Value 
 
 #[test]
 fn the_lag_changes_the_status_only_in_steps() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let shown = [0, 4_900, 5_000, 9_000, 40_000, 49_000, 50_000, 300].map(|ms| {
         round.health(1).lag = Some(ReplicaLag { ms, ..ReplicaLag::default() });
         round.next().members[1].lag_seconds.unwrap()
@@ -44,7 +44,7 @@ fn the_lag_changes_the_status_only_in_steps() {
 
 #[test]
 fn a_replica_whose_replay_stands_still_is_named_with_the_blocking_process() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let well = round.next();
     round.health(2).lag = Some(ReplicaLag { ms: 61_000, is_behind: true, ..ReplicaLag::default() });
     assert_eq!(value(&round.next(), "ReplicasReady"), ("False", "ReplicaBehind"));
@@ -66,7 +66,7 @@ fn a_replica_whose_replay_stands_still_is_named_with_the_blocking_process() {
 #[test]
 fn a_lag_limit_that_an_older_agent_does_not_know_is_not_ignored_silently() {
     let spec = "{instances: 3, storage: {size: 1Gi}, services: {maxReplicaLag: 30s}}";
-    let mut round = Round::new(spec, settled(at(1), "1", 0));
+    let mut round = Round::new(spec, settled(at(1), "1", 1));
     assert_eq!(round.cluster.max_replica_lag_ms(), Some(30_000));
     round.health(1).lag = Some(ReplicaLag::default());
     assert!(condition(&round.next(), "SpecFollowed").message.contains("takes effect on shop-2 after a restart"));
@@ -76,7 +76,7 @@ fn a_lag_limit_that_an_older_agent_does_not_know_is_not_ignored_silently() {
 
 #[test]
 fn checksum_failures_get_the_advice_that_fits_the_instances_that_are_left() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let mut before = round.next();
     for (ordinal, reason, pods) in [
         (1, "ReplicaDamaged", "shop-1:"),
@@ -98,7 +98,7 @@ fn checksum_failures_get_the_advice_that_fits_the_instances_that_are_left() {
 
 #[test]
 fn a_pooler_that_cannot_look_up_passwords_is_not_available() {
-    let mut round = Round::new("{instances: 3, storage: {size: 1Gi}, pooler: {}}", settled(at(1), "1", 0));
+    let mut round = Round::new("{instances: 3, storage: {size: 1Gi}, pooler: {}}", settled(at(1), "1", 1));
     round.pooler().serves = true;
     let well = round.next();
     round.health(0).pooler_login_error = Some("permission denied".into());
@@ -115,7 +115,7 @@ fn a_pooler_that_cannot_look_up_passwords_is_not_available() {
 
 #[test]
 fn a_killed_process_is_told_once_and_is_the_cause_of_its_failover() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let well = round.next();
     round.health(1).last_kill = Some(Incident { at: at(0).wall.as_second(), what: "it was killed".into() });
     let killed = round.next();
@@ -133,7 +133,7 @@ fn a_killed_process_is_told_once_and_is_the_cause_of_its_failover() {
 
 #[test]
 fn an_error_that_repeats_needs_a_person() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.health(1).repeated_error = Some("no route to host".into());
     let status = round.next();
     assert_eq!(value(&status, "Stalled"), ("True", "ErrorRepeats"));
@@ -144,7 +144,7 @@ fn an_error_that_repeats_needs_a_person() {
 fn missing_requests_are_a_hint_and_no_alarm() {
     let hint = |resources: &str| {
         let spec = format!("{{instances: 3, storage: {{size: 1Gi}}, resources: {resources}}}");
-        let status = Round::new(&spec, settled(at(1), "1", 0)).next();
+        let status = Round::new(&spec, settled(at(1), "1", 1)).next();
         assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", None));
         status.condition("ResourcesRequested").map(|found| found.message.clone())
     };
@@ -155,7 +155,7 @@ fn missing_requests_are_a_hint_and_no_alarm() {
 
 #[test]
 fn a_schedule_that_does_not_do_its_work_is_named_beside_one_that_does() {
-    let mut round = Round::new(WITH_STORE, settled(at(1), "1", 0));
+    let mut round = Round::new(WITH_STORE, settled(at(1), "1", 1));
     let good = says("Ready", "True", "Scheduled", Some(9_000));
     let mut judge = |schedules: Vec<Arc<BackupSchedule>>| {
         round.observed.schedules = schedules;
@@ -175,7 +175,7 @@ fn a_schedule_that_does_not_do_its_work_is_named_beside_one_that_does() {
 
 #[test]
 fn a_missing_schedule_is_reported_but_needs_no_attention() {
-    let status = Round::new(WITH_STORE, settled(at(1), "1", 0)).next();
+    let status = Round::new(WITH_STORE, settled(at(1), "1", 1)).next();
     let found = status.condition("SchedulesHealthy").map(|found| (found.status.as_str(), found.reason.as_str()));
     assert_eq!(found, Some(("Unknown", "NoSchedule")));
     assert!(!status.attention.unwrap_or_default().contains("NoSchedule"));
@@ -183,7 +183,7 @@ fn a_missing_schedule_is_reported_but_needs_no_attention() {
 
 #[test]
 fn a_first_backup_setup_raises_no_alarm_while_the_instances_restart_for_it() {
-    let mut round = Round::new(WITH_STORE, settled(at(1), "1", 0));
+    let mut round = Round::new(WITH_STORE, settled(at(1), "1", 1));
     round.observed.pods[0].answer.as_mut().unwrap().archive.last_error = Some("this pod has no credentials".into());
     let mut during = |phase: &str, worked| {
         round.plan.changes.rollout = Some(RolloutStatus { phase: phase.into(), worked, ..RolloutStatus::default() });
@@ -206,7 +206,7 @@ fn a_first_backup_setup_raises_no_alarm_while_the_instances_restart_for_it() {
 
 #[test]
 fn an_intervention_of_the_memory_guard_is_shown_for_as_long_as_the_agent_reports_it() {
-    let mut round = Round::new(WITH_STORE, settled(at(1), "1", 0));
+    let mut round = Round::new(WITH_STORE, settled(at(1), "1", 1));
     let well = round.next();
     round.health(1).memory_shortage = Some("a session was ended".into());
     let short = round.next();
@@ -219,7 +219,7 @@ fn an_intervention_of_the_memory_guard_is_shown_for_as_long_as_the_agent_reports
 #[test]
 fn blocked_sessions_and_a_throttled_cpu_get_an_event_and_need_no_attention() {
     use pgherd_core::load::{Backend, WaitKind, locks::Blockage};
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let before = round.next();
     let [role, database, application, state] = ["app", "shop", "report", "idle in transaction"].map(String::from);
     let (backend_start, transaction_start) = (Some(at(0).wall), Some(at(0).wall));

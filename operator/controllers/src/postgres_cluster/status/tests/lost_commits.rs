@@ -10,7 +10,7 @@ use super::*;
 
 #[test]
 fn lost_commits_are_shown_with_the_command_that_opens_them_until_they_are_dismissed() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let found_at = at(0).wall;
     let branch = LostBranch {
         timeline: TimelineId(2),
@@ -39,7 +39,7 @@ fn lost_commits_are_shown_with_the_command_that_opens_them_until_they_are_dismis
 
 #[test]
 fn a_data_directory_with_unsaved_commits_is_reported_until_its_agent_has_let_it_go() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     // It was found more than 14 days ago, and a later tail has followed it.
     let found_at = at(0).wall - KEPT_FOR * 2;
     let mut tail = serde_json::json!({"timeline": 1, "fromLsn": "0/100", "toLsn": "0/200"});
@@ -66,7 +66,7 @@ fn commits_that_no_copy_can_open_are_not_offered() {
         ),
         ("0/100", serde_json::Value::Null, "destroyed on the volume of shop-1"),
     ] {
-        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
         let mut tail = serde_json::json!({"timeline": 1, "fromLsn": "0/100", "toLsn": end});
         tail["lost"] = tail.clone();
         (tail["lost"]["fate"], tail["lost"]["foundAt"]) = ("lost".into(), at(0).wall.to_string().into());

@@ -29,7 +29,7 @@ fn commits_that_hang_are_told_before_their_cause() {
 #[test]
 fn a_dead_node_and_destroyed_wal_are_named_only_for_a_single_instance() {
     for instances in [1, 2] {
-        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
         round.cluster.instances = instances;
         round.observed.pods.truncate(1);
         let pod = &mut round.observed.pods[0];
@@ -47,7 +47,7 @@ fn a_dead_node_and_destroyed_wal_are_named_only_for_a_single_instance() {
 
 #[test]
 fn a_change_that_waits_or_was_refused_is_told() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.plan.changes.turn = Turn { running: Some(Change::Migration), waiting: vec![Change::Upgrade] };
     let status = round.next();
     assert_eq!(status.changes, Some(ChangesStatus { running: "Migration".into(), waiting: vec!["Upgrade".into()] }));
@@ -61,7 +61,7 @@ fn a_change_that_waits_or_was_refused_is_told() {
 
 #[test]
 fn an_upgrade_that_was_refused_or_has_failed_is_told_with_its_cause() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let (image, image_before) = ("next".to_owned(), round.cluster.image.clone());
     round.cluster.upgrade =
         Some(PendingUpgrade { version: 18, goes_back: false, image, image_before, rolled_before: Vec::new() });
@@ -76,7 +76,7 @@ fn an_upgrade_that_was_refused_or_has_failed_is_told_with_its_cause() {
 
 #[test]
 fn a_suspended_cluster_needs_attention() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.cluster.suspended = true;
     assert_eq!(round.next().attention.as_deref(), Some("Suspended"));
 }
@@ -84,7 +84,7 @@ fn a_suspended_cluster_needs_attention() {
 #[test]
 fn a_hibernation_is_no_outage() {
     for (instances, is_outage) in [(3, true), (0, false)] {
-        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
         let before = round.next();
         round.cluster.instances = instances;
         round.observed.pods.clear();
@@ -95,7 +95,7 @@ fn a_hibernation_is_no_outage() {
 #[test]
 fn a_hibernated_cluster_whose_spec_was_corrected_needs_no_attention() {
     for (is_put_back, attention) in [(true, Some("UpdateStopped")), (false, None)] {
-        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
         round.plan.changes.rollout = Some(RolloutStatus { phase: "Stopped".into(), ..RolloutStatus::default() });
         (round.cluster.instances, round.cluster.is_put_back) = (0, is_put_back);
         round.observed.pods.clear();

@@ -11,7 +11,7 @@ fn next_reason(round: &mut Round) -> String {
 
 #[test]
 fn a_first_primary_that_has_no_label_yet_is_no_outage() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let system_id = round.register().system_id.take();
     round.observed.pods[0].role = None;
     round.next();
@@ -23,7 +23,7 @@ fn a_first_primary_that_has_no_label_yet_is_no_outage() {
 
 #[test]
 fn ready_waits_until_the_nodes_know_the_primary() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.observed.pods[0].ready = false;
     assert_eq!([(); 3].map(|()| next_reason(&mut round)), ["Routing"; 3]);
     round.observed.pods[0].ready = true;
@@ -34,7 +34,7 @@ fn ready_waits_until_the_nodes_know_the_primary() {
 
 #[test]
 fn ready_waits_for_the_pooler_and_a_later_failure_needs_attention() {
-    let mut round = Round::new("{instances: 3, storage: {size: 10Gi}, pooler: {}}", settled(at(1), "1", 0));
+    let mut round = Round::new("{instances: 3, storage: {size: 10Gi}, pooler: {}}", settled(at(1), "1", 1));
     assert_eq!(next_reason(&mut round), "PoolerStarting");
     round.pooler().problem = Some("exceeded quota".into());
     assert_eq!(condition(&round.next(), "Ready").message, "Deployment shop-pooler: exceeded quota");
@@ -47,7 +47,7 @@ fn ready_waits_for_the_pooler_and_a_later_failure_needs_attention() {
 
 #[test]
 fn an_upgrade_that_is_checked_is_not_done_and_one_that_waits_is_shown() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     for (phase, ready, reconciling) in [
         ("Pending", ("True", "UpdatePending"), "False"),
         ("Checking", ("False", "Checking"), "True"),
@@ -61,7 +61,7 @@ fn an_upgrade_that_is_checked_is_not_done_and_one_that_waits_is_shown() {
 
 #[test]
 fn a_refused_restore_does_not_erase_the_last_completed_one() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let restore =
         |id: &str, phase: &str| Some(RestoreStatus { id: id.into(), phase: phase.into(), ..RestoreStatus::default() });
     round.cluster.status.restore = restore("a", "Completed");
@@ -79,7 +79,7 @@ fn a_stall_lasts_while_the_kubelet_tries_again() {
     for (back_off, between) in
         [(Reason::ImagePullBackOff, Some(Reason::ErrImagePull)), (Reason::CrashLoopBackOff, None)]
     {
-        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
         let answer = round.observed.pods[2].answer.take();
         round.observed.pods[2].last_crash = Some(Crash { at: at(0).wall, why: String::new() });
         for reason in [Some(back_off), between, Some(back_off)] {
@@ -93,7 +93,7 @@ fn a_stall_lasts_while_the_kubelet_tries_again() {
 
 #[test]
 fn an_invalid_spec_does_not_hide_an_outage() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.observed.pods.clear();
     let status = build_stalled_status(&cluster(MINIMAL), Some(round.next()), Reason::InvalidSpec, "why", at(2_000));
     assert_eq!(value(&status, "Ready"), ("False", "PrimaryUnavailable"));
@@ -102,7 +102,7 @@ fn an_invalid_spec_does_not_hide_an_outage() {
 
 #[test]
 fn a_hibernated_cluster_remembers_how_many_instances_it_had() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     for (instances, remembered) in [(3, None), (0, Some(3)), (0, Some(3)), (2, None)] {
         round.cluster.instances = instances;
         assert_eq!(round.next().hibernated_instances, remembered);
@@ -112,7 +112,7 @@ fn a_hibernated_cluster_remembers_how_many_instances_it_had() {
 #[test]
 fn the_time_without_a_backup_counts_from_the_first_status_with_a_store() {
     for (spec, since) in [(MINIMAL, None), (FULL, Some(at(1_001).wall.as_second()))] {
-        let mut round = Round::new(spec, settled(at(1), "1", 0));
+        let mut round = Round::new(spec, settled(at(1), "1", 1));
         let [_, status] = [round.next(), round.next()];
         assert_eq!(sample::build_sample(round.input(&round.observed), &status).without_backup_since, since);
     }
@@ -124,7 +124,7 @@ fn a_pgbouncer_with_the_known_flaw_is_named_only_in_mode_transaction_and_the_clu
         [("Transaction", "1.26.1", true), ("Transaction", "1.26.2", false), ("Session", "1.26.1", false)]
     {
         let spec = format!("{{instances: 3, storage: {{size: 10Gi}}, pooler: {{mode: {mode}}}}}");
-        let mut round = Round::new(&spec, settled(at(1), "1", 0));
+        let mut round = Round::new(&spec, settled(at(1), "1", 1));
         *round.pooler() =
             ObservedPooler { serves: true, versions: [version.to_owned()].into(), ..ObservedPooler::default() };
         round.next();
@@ -135,7 +135,7 @@ fn a_pgbouncer_with_the_known_flaw_is_named_only_in_mode_transaction_and_the_clu
 
 #[test]
 fn a_full_pool_is_a_hint_that_outlasts_a_restart_of_the_operator() {
-    let mut round = Round::new("{instances: 3, storage: {size: 10Gi}, pooler: {}}", settled(at(1), "1", 0));
+    let mut round = Round::new("{instances: 3, storage: {size: 10Gi}, pooler: {}}", settled(at(1), "1", 1));
     let pool = pgherd_core::agent_api::PoolName { database: "wiki".to_owned(), role: "app".to_owned() };
     for (full_pools, is_named) in [(None, false), (Some([pool].into()), true), (None, true), (Some([].into()), false)] {
         *round.pooler() = ObservedPooler { serves: true, full_pools, ..ObservedPooler::default() };
@@ -150,7 +150,7 @@ fn a_full_pool_is_a_hint_that_outlasts_a_restart_of_the_operator() {
 fn alt_names_beside_a_given_certificate_are_reported_as_ignored() {
     for (tls, attention) in [("", None), (", secretRef: {name: own}", Some("AltNamesIgnored"))] {
         let spec = format!("{{instances: 3, storage: {{size: 10Gi}}, tls: {{altNames: [db.example.org]{tls}}}}}");
-        let status = Round::new(&spec, settled(at(1), "1", 0)).next();
+        let status = Round::new(&spec, settled(at(1), "1", 1)).next();
         assert_eq!(status.condition("SpecFollowed").map(|it| it.reason.as_str()), attention);
     }
 }

@@ -15,7 +15,7 @@ use crate::postgres_cluster::{
 };
 
 fn serving() -> Round {
-    let mut round = Round::new(&restoring_itself(3, ""), settled(at(1), "1", 0));
+    let mut round = Round::new(&restoring_itself(3, ""), settled(at(1), "1", 1));
     round.observed.template.replicas = 3;
     agent(&mut round, 0).archive.window = Some(RestorableWindow::default());
     report(&mut round, Standing::Serving);
@@ -107,7 +107,7 @@ fn a_doubt_names_the_annotation_that_answers_it_for_this_object_only() {
 
 #[test]
 fn a_cluster_that_restores_itself_explains_its_wait_and_does_not_deny_its_backups() {
-    let mut round = Round::new(&restoring_itself(3, ""), settled(at(1), "1", 0));
+    let mut round = Round::new(&restoring_itself(3, ""), settled(at(1), "1", 1));
     round.register().system_id = None;
     let message = "the backup b1 is restored; waiting 90 more seconds".to_owned();
     *agent(&mut round, 0) = InstanceStatus { phase: Phase::Restoring, message, ..empty_agent(0) };
@@ -117,6 +117,6 @@ fn a_cluster_that_restores_itself_explains_its_wait_and_does_not_deny_its_backup
     assert!(ready.contains("the backup b1 is restored; waiting 90 more seconds"), "{ready}");
 
     // The new primary has not looked at the object store yet.
-    round.observed = settled(at(round.observed.read_at_ms), "1", 0);
+    round.observed = settled(at(round.observed.read_at_ms), "1", 1);
     assert_eq!(value(&round.next(), "BackupHealthy"), ("Unknown", "Bootstrapping"));
 }

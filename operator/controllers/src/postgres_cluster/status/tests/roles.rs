@@ -9,7 +9,7 @@ const WIKI: &str = "{instances: 3, storage: {size: 10Gi}, roles: [{name: wiki, d
 
 /// The primary of the current term has answered.
 fn answered(spec: &str, problems: Vec<RoleProblem>) -> Round {
-    let mut round = Round::new(spec, settled(at(1), "1", 0));
+    let mut round = Round::new(spec, settled(at(1), "1", 1));
     let (roles, term) = (round.cluster.roles.clone(), round.next().term);
     round.roles = Some(SpecVerdict { roles, term, verdict: Verdict::Done(problems), missing_secrets: Vec::new() });
     round.next();

@@ -13,7 +13,7 @@ fn done(masking: Masking) -> ScriptsState {
 }
 
 fn answered(state: ScriptsState) -> Round {
-    let mut round = Round::new(SEED, settled(at(1), "1", 0));
+    let mut round = Round::new(SEED, settled(at(1), "1", 1));
     let (scripts, term) = (round.cluster.scripts.clone(), round.next().term);
     round.scripts = Some(ScriptsVerdict { scripts, term, state, databases: [("seed".into(), "wiki".into())].into() });
     round.next();
@@ -60,7 +60,7 @@ fn a_copy_that_was_not_masked_says_so_and_is_not_ready_on_old_volumes() {
     let from =
         "{cluster: shop, objectStore: {endpoint: 'https://s3', bucket: old, credentialsSecretRef: {name: keys}}}";
     let copy = format!("{{instances: 3, storage: {{size: 10Gi}}, bootstrap: {{recovery: {{from: {from}}}}}}}");
-    round.cluster.bootstrap = Round::new(&copy, settled(at(1), "1", 0)).cluster.bootstrap;
+    round.cluster.bootstrap = Round::new(&copy, settled(at(1), "1", 1)).cluster.bootstrap;
     let status = round.next();
     assert_eq!((value(&status, "ScriptsCurrent"), value(&status, "Ready").0), (("False", "CopyNotMasked"), "True"));
     assert!(condition(&status, "ScriptsCurrent").message.contains("not masked by mask"));

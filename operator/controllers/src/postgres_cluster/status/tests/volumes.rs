@@ -7,7 +7,7 @@ use crate::postgres_cluster::observe::testing::delete_claim;
 
 #[test]
 fn a_volume_that_is_nearly_full_is_named_while_the_cluster_is_ready() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let well = round.next();
     let fill = |round: &mut Round, full: bool| {
         let Some(status) = &mut round.observed.pods[1].answer else { panic!("it answers") };
@@ -33,7 +33,7 @@ fn a_volume_that_is_nearly_full_is_named_while_the_cluster_is_ready() {
 #[test]
 fn the_fault_of_a_volume_is_named_instead_of_its_consequences() {
     for (fault, expected) in [(VolumeFault::Full, "VolumeFull"), (VolumeFault::ReadOnly, "VolumeUnwritable")] {
-        let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+        let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
         let status = round.observed.pods[1].answer.as_mut().unwrap();
         (status.phase, status.health.volume_fault) = (Phase::Failed, Some(fault));
         status.slowness = Some(Slowness::recovered(SlowPart::Disk));
@@ -43,7 +43,7 @@ fn the_fault_of_a_volume_is_named_instead_of_its_consequences() {
 
 #[test]
 fn a_claim_that_is_being_deleted_is_named_with_the_way_to_save_its_data() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let well = round.next();
     delete_claim(&mut round.observed.pods[1]);
     let of_replica = round.next();

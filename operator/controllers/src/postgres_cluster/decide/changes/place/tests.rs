@@ -36,7 +36,7 @@ impl Scene {
     fn decide(&mut self, change: impl FnOnce(&mut Observed)) -> Plan {
         self.second += 1;
         let now = at(self.second * 1_000);
-        let mut seen = Observed { draining: Some([].into()), ..settled(now, &self.second.to_string(), 0) };
+        let mut seen = Observed { draining: Some([].into()), ..settled(now, &self.second.to_string(), 1) };
         let place = |ordinal| (format!("node-{ordinal}"), Place { zone: None, is_preferred: ordinal == 2 });
         seen.places.nodes = (0..3).map(place).collect();
         change(&mut seen);

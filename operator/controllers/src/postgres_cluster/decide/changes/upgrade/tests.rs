@@ -7,7 +7,7 @@ use super::*;
 use crate::postgres_cluster::{
     decide::{changes::Answered, decide},
     effective::hold_back,
-    observe::testing::{at, settled},
+    observe::testing::{at, settled, voters},
     test_support::validated,
     validate::ValidatedCluster,
 };
@@ -32,7 +32,7 @@ fn cluster(phase: &str, image: Option<&str>) -> ValidatedCluster {
 }
 
 fn next_phase(cluster: &ValidatedCluster) -> String {
-    let plan = decide(cluster, &settled(at(1), "1", 0), &mut Memory::default(), at(1));
+    let plan = decide(cluster, &settled(at(1), "1", 1), &mut Memory::default(), at(1));
     plan.changes.upgrade.or_else(|| cluster.status.upgrade.clone()).unwrap().phase.to_string()
 }
 
@@ -58,7 +58,7 @@ fn a_new_default_image_and_another_change_of_the_spec_do_not_add_up_to_a_retry()
         for (generation, image) in steps {
             let mut failed = cluster("Failed", Some(image));
             (failed.generation, failed.status.upgrade) = (generation, Some(known));
-            known = decide(&failed, &settled(at(1), "1", 0), &mut Memory::default(), at(1)).changes.upgrade.unwrap();
+            known = decide(&failed, &settled(at(1), "1", 1), &mut Memory::default(), at(1)).changes.upgrade.unwrap();
             assert_eq!(known.phase, UpgradePhase::Failed, "{steps:?}");
         }
     }
@@ -88,9 +88,23 @@ fn an_upgrade_does_not_begin_while_the_spec_is_invalid() {
 }
 
 #[test]
+fn a_replica_that_was_left_out_votes_before_an_upgrade_so_that_it_can_keep_the_way_back() {
+    let mut seen = settled(at(1), "1", 1);
+    seen.pods[0].helper_images = vec!["next".to_owned()];
+    seen.pods[1].node = seen.pods[0].node.clone();
+    seen.register.as_mut().unwrap().view.register.quorum = voters(&[2], 1);
+    let mut memory = Memory::default();
+    let question = (seen.pods[0].uid.clone(), 17);
+    memory.changes.upgrade = Some(Answered { question, answer: UpgradeAnswer::Possible, at_ms: 1 });
+    let plan = decide(&cluster("Checking", Some("next")), &seen, &mut memory, at(1));
+    let Action::Change { register, .. } = plan.action else { panic!("{plan:?}") };
+    assert_eq!((register.pending, register.upgrade), (Some(voters(&[1, 2], 1)), None));
+}
+
+#[test]
 fn the_primary_does_not_stop_for_a_container_that_has_ended() {
     for (running, phase) in [(vec!["next".to_owned()], "Stopping"), (Vec::new(), "Checking")] {
-        let mut seen = settled(at(1), "1", 0);
+        let mut seen = settled(at(1), "1", 1);
         seen.pods[0].helper_images = running;
         let answered = Answered { question: (seen.pods[0].uid.clone(), 17), answer: UpgradeAnswer::Possible, at_ms: 1 };
         let mut memory = Memory::default();

@@ -21,7 +21,7 @@ const COPY: &str = "{instances: 3, storage: {size: 10Gi}, \
 
 #[test]
 fn a_recovery_that_is_reported_after_a_restart_names_its_own_end() {
-    let mut round = Round::new(COPY, settled(at(1), "1", 0));
+    let mut round = Round::new(COPY, settled(at(1), "1", 1));
     let holder = round.observed.pods[0].answer.as_mut().unwrap();
     holder.history = Some(TimelineHistory::root(TimelineId(1)).fork(Lsn(5), TimelineId(2)).fork(Lsn(9), TimelineId(3)));
     holder.source = Some(SourceReport { source: DataSource::Recovery, ..SourceReport::default() });
@@ -32,7 +32,7 @@ fn a_recovery_that_is_reported_after_a_restart_names_its_own_end() {
 
 #[test]
 fn a_copy_on_old_volumes_admits_clients_only_while_it_is_proven_to_be_masked() {
-    let (mut object, mut round) = (cluster(COPY), Round::new(COPY, settled(at(1), "1", 0)));
+    let (mut object, mut round) = (cluster(COPY), Round::new(COPY, settled(at(1), "1", 1)));
     let mut of_earlier_cluster = build_instance_config(&round.cluster, 3);
     assert!(!of_earlier_cluster.awaits_masking, "new volumes are masked while they are restored");
     of_earlier_cluster.uid = "earlier".into();

@@ -23,7 +23,7 @@ fn checked(fields: &str, way_back: WayBack) -> Round {
 }
 
 fn promoted(fields: &str) -> Round {
-    let mut round = Round::new(&format!("{{instances: 3, storage: {{size: 1Gi}}, {fields}}}"), settled(at(1), "1", 0));
+    let mut round = Round::new(&format!("{{instances: 3, storage: {{size: 1Gi}}, {fields}}}"), settled(at(1), "1", 1));
     let reached_time = Some("2026-12-26T14:00:00Z".to_owned());
     round.cluster.status.standby = Some(StandbyStatus { reached_time, ..StandbyStatus::default() });
     round.cluster.source_server_secret = Some("old".to_owned());

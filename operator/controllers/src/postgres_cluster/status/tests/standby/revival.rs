@@ -62,7 +62,7 @@ fn retired_volumes_get_no_primary_if_their_token_is_known_to_be_used() {
 
 #[test]
 fn a_cluster_that_serves_again_warns_and_keeps_its_note_until_the_user_dismisses_that() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     round.cluster = applied_again(None, "dismiss");
     let status = round.next();
     assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", Some("RetirementUndone")));
