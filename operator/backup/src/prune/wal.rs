@@ -265,6 +265,7 @@ mod tests {
             segment_bytes: 16 << 20,
             wal: WalPlan { floor, ..WalPlan::default() },
             branch_wal: Vec::new(),
+            kept_before: None,
         };
         let goes = |folder: &str| sieve.goes(&format!("{folder}/00000001/00000000/000000010000000000000003.zst"));
         assert!(goes("p/shop/7/wal"));
