@@ -1,5 +1,6 @@
 //! Asks the object store before a new cluster starts empty (I18). It writes nothing to the store.
 
+use jiff::Timestamp;
 use pgherd_backup::catalog::{CatalogError, ClusterFolder, ReadableBackups};
 use pgherd_core::{
     agent_api::{EmptyStartRefusal, FoundBackups, Phase},
@@ -52,7 +53,7 @@ async fn observe_refusal(
     let newest = found.backups.last();
     Ok(Some(EmptyStartRefusal::BackupsFound(FoundBackups {
         system_id,
-        last_backup: newest.map(|backup| backup.stopped_at.clone()),
+        last_backup: newest.and_then(|backup| backup.stopped_at.parse::<Timestamp>().ok()).map(|at| format!("{at:.0}")),
         other_version: newest.map(|backup| backup.server_version / 10_000).filter(|major| Some(*major) != own_version),
     })))
 }

@@ -105,3 +105,15 @@ fn old_data_leads_to_a_restore_before_the_loss_if_there_is_an_archive() {
     old["spec"]["backup"] = json!({});
     assert!(!advise(&old).contains("restore"));
 }
+
+#[test]
+fn a_command_in_a_message_stays_whole_on_a_narrow_terminal() {
+    let command =
+        "kubectl annotate pgc old -n prod --overwrite pgherd.dev/start-empty=3d201c95-0307-424d-8ae6-40f615cabd00";
+    let message = format!("it does not start\nempty. To start it, run:\n{command}\nOr restore it");
+    let lines = explain(&diagnose(&set(cluster(), "Stalled=True BackupsFound", 5, &message)), &style(Some(60)));
+    assert_eq!(
+        lines[1..4],
+        ["  it does not start empty. To start it, run:", &format!("  {command}"), "  Or restore it"]
+    );
+}
