@@ -11,7 +11,7 @@ use kube::{Client, ResourceExt};
 use pgherd_e2e::{
     Result,
     cluster::{self, Cluster, OPERATOR_NAMESPACE, TIMEOUT, describe},
-    kubectl::{apply, run},
+    kubectl::{apply, kubectl, run},
     namespace::with_namespace,
     operators,
     postgres::psql,
@@ -123,6 +123,8 @@ async fn replace_operator(cluster: &Cluster, version: Option<&Path>, step: &str)
     let (reason, message) = cluster.wait_condition("InstancesCurrent", "False").await?;
     claim(reason == "RestartNeeded", || format!("InstancesCurrent says {reason}: {message}"))?;
     tokio::join!(take_backup(cluster, step), tokio::time::sleep(WATCH)).0?;
+    let schedules = kubectl(NAMESPACE, &["get", "pgbs", "-o=name"]).await?;
+    claim(schedules.trim().is_empty(), || format!("a cluster of the earlier operator has got {schedules} unasked"))?;
     let after = (postmasters(NAMESPACE)?, cluster.wait_ready(3).await?.term);
     claim(before.0.len() == 3 && after == before, || format!("postmasters and term were {before:?}, and are {after:?}"))
 }

@@ -52,6 +52,18 @@ pub(crate) async fn take_backup(client: &Client, namespace: &str, name: &str, cl
     .await
 }
 
+/// Waits for the backup that a new cluster gets by itself, until the archive reaches its end.
+pub(crate) async fn wait_first_backup(cluster: &Cluster) -> Result<Backup> {
+    let api: Api<Backup> = Api::namespaced(cluster.client.clone(), &cluster.namespace);
+    until(&format!("the first backup of {}", cluster.name), TIMEOUT, async || {
+        let Some(last) = cluster.status().await?.last_backup else { return Ok(Polled::NotYet("none".to_owned())) };
+        let backup = api.get(&last.name).await?;
+        let is_ready = backup.status.as_ref().is_some_and(|status| status.pitr_ready == Some(true));
+        Ok(if is_ready { Polled::Done(backup) } else { Polled::NotYet(format!("{:?}", backup.status)) })
+    })
+    .await
+}
+
 /// How a member's data directory was made.
 pub(crate) async fn source_of(cluster: &Cluster, pod: &str) -> Result<MemberSource> {
     let status = cluster.status().await?;

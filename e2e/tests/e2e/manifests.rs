@@ -29,6 +29,11 @@ pub(crate) fn backup_to_store() -> String {
     format!("  backup:\n{}", store::object_store_yaml(4))
 }
 
+/// The same, for a cluster that starts empty without asking the store.
+pub(crate) fn throwaway_backup() -> String {
+    backup_to_store() + "    restoreOnCreate: Never\n"
+}
+
 /// The part of a spec that recovers from a Backup object.
 pub(crate) fn recovery_from_object(backup: &str) -> String {
     format!("  bootstrap:\n    recovery:\n      from: {{backupRef: {{name: {backup}}}}}\n")
@@ -60,4 +65,9 @@ pub(crate) fn backup_with_data(name: &str, cluster: &str) -> String {
         "apiVersion: pgherd.dev/v1alpha1\nkind: Backup\nmetadata: {{name: {name}}}\nspec: {{clusterRef: {{name: {cluster}}}, \
          deletionPolicy: Delete}}\n"
     )
+}
+
+/// A suspended BackupSchedule. While it is the cluster's only one, pgherd makes no backup by itself.
+pub(crate) fn no_backups(cluster: &str) -> String {
+    schedule(&format!("{cluster}-none"), cluster, "@yearly") + "  suspend: true\n"
 }

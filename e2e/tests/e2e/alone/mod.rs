@@ -15,3 +15,4 @@ mod standby;
 mod store_outage;
 mod syncs;
 mod unreadable;
+mod zones;

@@ -2,6 +2,7 @@
 
 mod advice;
 mod asynchronous_commits;
+mod automatic_backups;
 mod azure;
 mod backup_restore;
 mod bad_input;
@@ -12,6 +13,7 @@ mod default_deny;
 mod deletion;
 mod dumps;
 mod earlier_manifest;
+mod empty_start;
 mod encryption;
 pub(crate) mod examples;
 mod expired_certificate;
