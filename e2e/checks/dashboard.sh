@@ -81,6 +81,7 @@ spec:
   monitoring: {}
   pooler: {instances: 1, mode: Transaction, parameters: {default_pool_size: "1"}}
   backup:
+    restoreOnCreate: Never
     objectStore: {endpoint: "https://minio.minio.svc:9000", bucket: backups, prefix: dashboard, credentialsSecretRef: {name: minio}, caSecretRef: {name: minio-ca}}
 C
   until_ok 300 "the cluster shop" is_ready

@@ -27,7 +27,7 @@ prepare() {
   own_namespace $NAMESPACE
   "$HERE/store-keys.sh" $NAMESPACE
   # Without requests, each screen would end with a hint about them. Without a new prefix, it would report the last recording's database.
-  sed '/resources:/d; /^  instances:/a\  resources: {requests: {cpu: 100m, memory: 256Mi}}' "$CHECKOUT/e2e/demo/quickstart.yaml" |
+  sed -e '/^  backup:/a\    restoreOnCreate: Never' -e '/resources:/d; /^  instances:/a\  resources: {requests: {cpu: 100m, memory: 256Mi}}' "$CHECKOUT/e2e/demo/quickstart.yaml" |
     sed "/^    objectStore:/a\\      prefix: $NAMESPACE-$EPOCHSECONDS" | k apply -f -
   k wait --for=condition=Ready pgc/shop --timeout=300s
   k wait --for=condition=BackupHealthy pgc/shop --timeout=300s

@@ -18,12 +18,3 @@ spec:
       bucket: backups
       credentialsSecretRef: {name: minio}
       caSecretRef: {name: minio-ca}
----
-apiVersion: pgherd.dev/v1alpha1
-kind: BackupSchedule
-metadata:
-  name: shop-nightly
-spec:
-  clusterRef: {name: shop}
-  schedule: "0 3 * * *"
-  timeZone: Europe/Berlin

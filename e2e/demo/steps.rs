@@ -1,15 +1,14 @@
 //! The steps of the demo, in order.
 
-use kube::{Api, Client, api::ListParams};
-use pgherd_crds::{Backup, names::keys, v1alpha1::backup::BackupPhase};
+use kube::Client;
+use pgherd_crds::{Backup, v1alpha1::backup::BackupPhase};
 use pgherd_e2e::{
     Result,
-    cluster::{self, Cluster, TIMEOUT},
+    cluster::{self, Cluster},
     kubectl::{apply, kubectl},
     namespace, nodes,
     postgres::psql,
     store,
-    wait::{Polled, until},
     writer::WriterPod,
 };
 
@@ -29,7 +28,7 @@ pub(crate) async fn run(client: &Client, report: &mut Report) -> Result<()> {
     report.step("a cluster of three on three nodes becomes Ready", create(&shop)).await?;
     let writer =
         report.step("a writer inserts through shop-rw without pause; 150 MB of other data", write(&shop)).await?;
-    let backup = report.step("a new schedule streams its first backup to MinIO", backup(client, "shop-nightly")).await;
+    let backup = report.step("the first backup is there unasked; another one streams to MinIO", backup(&shop)).await;
     let backup = note_backup(report, backup)?;
     let source = report.step("a fourth replica is built from that backup and follows the primary", grow(&shop)).await?;
     report.replica.source = source;
@@ -73,18 +72,16 @@ fn note_backup(report: &mut Report, backup: Result<Backup>) -> Result<String> {
 async fn install(client: &Client) -> Result<()> {
     nodes::heal_all().await;
     namespace::recreate(NAMESPACE).await?;
+    // The cluster would not start empty beside the backups of an earlier demo.
+    store::await_answer().await?;
+    store::forget(&format!("{NAMESPACE}/")).await?;
     store::provide_credentials(client, NAMESPACE).await?;
     cluster::install_operator().await
 }
 
-/// The cluster and its schedule. The schedule is applied after the data is there, because it makes a backup at once.
-fn split_quickstart() -> Result<(&'static str, &'static str)> {
-    Ok(include_str!("quickstart.yaml").split_once("\n---\n").ok_or("quickstart.yaml has no schedule")?)
-}
-
 async fn create(shop: &Cluster) -> Result<()> {
     println!("   kubectl apply: the PostgresCluster of e2e/demo/quickstart.yaml");
-    apply(NAMESPACE, split_quickstart()?.0).await?;
+    apply(NAMESPACE, include_str!("quickstart.yaml")).await?;
     let status = shop.wait_ready(3).await?;
     for member in &status.members {
         println!("   {:8} {:8} on {}", member.pod, member.role, member.node.clone().unwrap_or_default());
@@ -102,19 +99,19 @@ async fn write(shop: &Cluster) -> Result<WriterPod> {
     Ok(writer)
 }
 
-async fn backup(client: &Client, schedule: &str) -> Result<Backup> {
-    let backups: Api<Backup> = Api::namespaced(client.clone(), NAMESPACE);
-    let selector = format!("{}={schedule}", keys::SCHEDULE);
-    println!("   kubectl apply: the BackupSchedule of e2e/demo/quickstart.yaml");
-    apply(NAMESPACE, split_quickstart()?.1).await?;
-    let name = until("the schedule's first backup", TIMEOUT, async || {
-        let list = backups.list(&ListParams::default().labels(&selector)).await?;
-        let name = list.items.into_iter().find_map(|backup| backup.metadata.name);
-        Ok(name.map_or_else(|| Polled::NotYet("no Backup yet".into()), Polled::Done))
-    })
-    .await?;
+async fn backup(shop: &Cluster) -> Result<Backup> {
+    let (client, name) = (&shop.client, "shop-filled");
+    shop.wait_condition("BackupHealthy", "True").await?;
+    for line in kubectl(NAMESPACE, &["get", "pgbs,pgb"]).await?.lines() {
+        println!("   {line}");
+    }
+    println!("   kubectl apply: the Backup {name}");
+    let manifest = format!(
+        "apiVersion: pgherd.dev/v1alpha1\nkind: Backup\nmetadata: {{name: {name}}}\nspec: {{clusterRef: {{name: shop}}}}\n"
+    );
+    apply(NAMESPACE, &manifest).await?;
     let mut last = String::new();
-    let backup = cluster::wait_backup(client, NAMESPACE, &name, |backup| {
+    let backup = cluster::wait_backup(client, NAMESPACE, name, |backup| {
         let status = backup.status.clone().unwrap_or_default();
         let phase = status.phase.unwrap_or(BackupPhase::Pending);
         let line = format!(

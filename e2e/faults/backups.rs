@@ -11,13 +11,16 @@ use pgherd_e2e::{
     kubectl::{apply, kubectl},
     postgres::psql,
     store,
-    store_faults::{ErrorCode, Rule, StoreFault, StoreProxy},
+    store_faults::{ErrorCode, Rule, StoreFault},
     wait::{Polled, until},
 };
 
 use crate::{
     mode::{Mode, NAMESPACE},
-    object_store::{ask_backup, digest, forget_cluster, single, wait_completed, wait_ended, wait_hits},
+    object_store::{
+        ask_backup, digest, forget_cluster, render_no_backups, render_store, single, wait_completed, wait_ended,
+        wait_hits,
+    },
     scene::{Scene, claim},
 };
 
@@ -74,8 +77,8 @@ pub(crate) async fn completion_fails(scene: &Scene) -> Result<()> {
 /// archive by then.
 pub(crate) async fn idle(scene: &Scene) -> Result<()> {
     let client = &scene.cluster.client;
-    let spec = format!("  backup:\n{}", StoreProxy::object_store_yaml(NAMESPACE, 4));
-    apply(NAMESPACE, &single("idle", &spec)).await?;
+    apply(NAMESPACE, &render_no_backups("idle")).await?;
+    apply(NAMESPACE, &single("idle", &render_store())).await?;
     let idle = Cluster::new(client, NAMESPACE, "idle");
     idle.wait_ready(1).await?;
     let sql = "CREATE TABLE ledger AS SELECT generate_series(1, 1000) AS id; CREATE TABLE lists (key int); CREATE TABLE goods (id int)";
@@ -88,6 +91,7 @@ pub(crate) async fn idle(scene: &Scene) -> Result<()> {
     claim(ended.restorable == Some(true), || format!("{:?} {:?}", ended.phase, ended.error))?;
     let recovery = "  bootstrap:\n    recovery:\n      from: {backupRef: {name: of-idle}}\n";
     crate::object_store::check_copy(scene, "idle-copy", recovery, Some(&expected)).await?;
+    kubectl(NAMESPACE, &["delete", "pgbs/idle-none"]).await?;
     forget_cluster(client, "idle").await
 }
 

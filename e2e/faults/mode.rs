@@ -1,6 +1,6 @@
 //! The clusters that faults are tried on.
 
-use pgherd_e2e::{postgres::major, store_faults::StoreProxy};
+use pgherd_e2e::postgres::major;
 
 use crate::disk::{EXT4, XFS};
 
@@ -118,7 +118,7 @@ impl Mode {
             _ if self.has_consumer() => "wal_level: logical, max_prepared_transactions: \"2\"",
             _ => "max_prepared_transactions: \"2\"",
         };
-        let store = format!("  backup:\n{}", StoreProxy::object_store_yaml(NAMESPACE, 4));
+        let store = crate::object_store::render_store();
         let more = if self.has_store() { store.as_str() } else { "" };
         format!(
             "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nmetadata: {{name: {}}}\nspec:\n  version: {}\n  instances: {}\n  \

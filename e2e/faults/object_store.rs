@@ -19,7 +19,7 @@ use pgherd_e2e::{
 
 use crate::{
     healing::remove_cluster,
-    mode::NAMESPACE,
+    mode::{Mode, NAMESPACE},
     scene::{Backed, Scene, claim},
 };
 
@@ -38,12 +38,32 @@ pub(crate) async fn provide(client: &Client) -> Result<StoreProxy> {
         store::forget(&format!("{NAMESPACE}/")).await?;
         store::provide_credentials(client, NAMESPACE).await?;
     }
+    // The first backup of each cluster must be the one of `begin`, which has data.
+    for mode in Mode::ALL.into_iter().filter(|mode| mode.has_store()) {
+        apply(NAMESPACE, &render_no_backups(mode.cluster())).await?;
+    }
     StoreProxy::start(client, NAMESPACE).await
+}
+
+/// The field `backup` of a cluster that is created again and again under one name, and that has no schedule. An earlier operator is like
+/// that without being told.
+pub(crate) fn render_store() -> String {
+    let is_earlier = std::env::var_os("PGHERD_E2E_EARLIER").is_some();
+    let more = if is_earlier { "" } else { "    automatic: false\n    restoreOnCreate: Never\n" };
+    format!("  backup:\n{}{more}", StoreProxy::object_store_yaml(NAMESPACE, 4))
+}
+
+/// A suspended BackupSchedule. While it is the cluster's only one, pgherd makes no backup by itself.
+pub(crate) fn render_no_backups(cluster: &str) -> String {
+    format!(
+        "apiVersion: pgherd.dev/v1alpha1\nkind: BackupSchedule\nmetadata: {{name: {cluster}-none}}\n\
+         spec: {{clusterRef: {{name: {cluster}}}, schedule: '@yearly', suspend: true}}\n"
+    )
 }
 
 /// What is there before the fault: a backup of a cluster with some data, and no object of an earlier fault.
 pub(crate) async fn begin(cluster: &Cluster, proxy: StoreProxy) -> Result<Backed> {
-    kubectl(NAMESPACE, &["delete", "pgbs,pgb", "--all", "--timeout=120s"]).await?;
+    kubectl(NAMESPACE, &["delete", "pgb", "--all", "--timeout=120s"]).await?;
     let system_id = cluster.status().await?.system_id.ok_or("a cluster that is Ready has no system id")?;
     psql(NAMESPACE, &cluster.primary().await?, "app", FILL).await?;
     let backed = Backed { proxy, system_id, uploads: store::open_uploads().await? };
@@ -51,6 +71,7 @@ pub(crate) async fn begin(cluster: &Cluster, proxy: StoreProxy) -> Result<Backed
         ask_backup(&cluster.name, "base", "").await?;
         wait_completed(&cluster.client, "base").await?;
     }
+    kubectl(NAMESPACE, &["delete", "pgbs", "--all", "--timeout=120s"]).await?;
     Ok(backed)
 }
 

@@ -5,8 +5,15 @@ use std::{cell::RefCell, collections::BTreeSet, time::Instant};
 use jiff::{SignedDuration, Timestamp};
 use kube::Client;
 use pgherd_e2e::{
-    Result, cluster::Cluster, kubectl::apply, namespace, postgres::major, realistic::Fixture, requests, store,
-    store_faults::StoreProxy, writer::WriterPod,
+    Result,
+    cluster::Cluster,
+    kubectl::{apply, kubectl},
+    namespace,
+    postgres::major,
+    realistic::Fixture,
+    requests, store,
+    store_faults::StoreProxy,
+    writer::WriterPod,
 };
 use serde_json::{Value, json};
 
@@ -65,10 +72,15 @@ impl Scene {
             create(cluster, INSTANCES, spec).await?;
             WriterPod::start_slow(client, &cluster.namespace, &cluster.name).await
         };
+        // The history must see every backup, so pgherd makes none before the real schedule is there.
+        let mut none = build_schedule(&backed.name);
+        (none["metadata"]["name"], none["spec"]["suspend"]) = (json!("none"), json!(true));
+        apply(BACKED, &none.to_string()).await?;
         let writers = tokio::try_join!(start(&plain, json!({})), start(&backed, build_backed_spec()?))?.into();
         let fixtures = tokio::try_join!(Fixture::load(&plain), Fixture::load(&backed))?.into();
         let history = RefCell::new(History::new(Timestamp::now()));
         apply(BACKED, &build_schedule(&backed.name).to_string()).await?;
+        kubectl(BACKED, &["delete", "pgbs/none"]).await?;
         Ok(Self { plain, backed, writers, fixtures, proxy, earlier_uploads, history, begun })
     }
 

@@ -26,6 +26,8 @@ const SILENCE: Duration = Duration::from_secs(20);
 async fn a_cluster_of_three_becomes_ready_serves_over_tls_alone_and_settles() -> Result<()> {
     alone_in_namespace("e2e-create", async |client, namespace| {
         let more = format!("{}{}", manifests::REQUIRED, manifests::backup_to_store());
+        // With a backup, the status would follow the end of the archive.
+        apply(namespace, &manifests::no_backups("c")).await?;
         apply(namespace, &manifests::cluster("c", 3, &more)).await?;
         let cluster = Cluster::new(client, namespace, "c");
         let status = cluster.wait_ready(3).await?;

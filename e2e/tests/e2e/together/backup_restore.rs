@@ -13,7 +13,7 @@ use pgherd_e2e::{
 };
 
 use crate::{
-    checks::{DIGEST, NOW, archive_segment, claim, fill, take_backup},
+    checks::{DIGEST, NOW, archive_segment, claim, fill, take_backup, wait_first_backup},
     in_namespace, manifests, secrecy,
 };
 
@@ -28,6 +28,7 @@ async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() 
         apply(namespace, &manifests::cluster_with_settings("c", 2, &manifests::backup_to_store())).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(2).await?;
+        let first = wait_first_backup(&cluster).await?;
         let primary = cluster.primary().await?;
         psql(namespace, &primary, "app", &fill(200_000)).await?;
         let fixture = Fixture::load(&cluster).await?;
@@ -40,7 +41,7 @@ async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() 
         psql(namespace, &primary, "app", "CREATE TABLE later AS SELECT generate_series(1, 1000) AS id").await?;
         archive_segment(namespace, &primary).await?;
         secrecy::check(client, &cluster).await?;
-        check_window(&cluster, &backup).await?;
+        check_window(&cluster, &first).await?;
 
         restore_by_hand(namespace, &backup, &expected).await?;
         let more = format!("{SETTINGS}{}", manifests::recovery_from_object("by-hand"));
@@ -48,7 +49,8 @@ async fn a_backup_is_restored_by_hand_by_its_object_and_from_the_bucket_alone() 
         check_newest_commit(&cluster).await?;
         take_backup(client, namespace, "later", "c").await?;
         // The bucket is all that is left.
-        kubectl(namespace, &["delete", "pgc/c", "pgb/by-hand", "pgb/later", "--timeout=120s"]).await?;
+        kubectl(namespace, &["delete", "pgc/c", "--timeout=120s"]).await?;
+        kubectl(namespace, &["delete", "pgb", "--all", "--timeout=120s"]).await?;
         recover_to_a_time(&Cluster::new(client, namespace, "to-a-time"), &between, &expected).await?;
         let more = format!("{SETTINGS}{}", manifests::recovery_from_bucket("c"));
         check_recovered(&Cluster::new(client, namespace, "from-bucket"), &more, &expected).await?;
@@ -110,17 +112,17 @@ async fn recover_to_a_time(cluster: &Cluster, time: &str, expected: &str) -> Res
     Ok(())
 }
 
-/// The cluster says what can be restored: from this backup on, without a gap.
+/// The cluster says what can be restored: two backups, from this one on, without a gap.
 async fn check_window(cluster: &Cluster, backup: &Backup) -> Result<()> {
     let id = backup.status.as_ref().and_then(|status| status.id.clone());
     let window = until("the restorable window", TIMEOUT, async || {
         let window = cluster.status().await?.backup.unwrap_or_default();
-        Ok(if window.earliest_backup.is_some() { Polled::Done(window) } else { Polled::NotYet(format!("{window:?}")) })
+        Ok(if window.backups >= Some(2) { Polled::Done(window) } else { Polled::NotYet(format!("{window:?}")) })
     })
     .await?;
     println!("what can be restored: {window:?}");
     let whole = window.gaps.is_empty() && window.gap_count.is_none() && window.earliest_time.is_some();
-    claim(window.earliest_backup == id && window.backups == Some(1) && whole && window.latest_lsn.is_some(), || {
+    claim(window.earliest_backup == id && window.backups == Some(2) && whole && window.latest_lsn.is_some(), || {
         format!("{window:?} is not from {id:?} on")
     })
 }

@@ -60,7 +60,7 @@ async fn a_store_that_does_not_work_is_said_in_conditions_and_the_database_runs(
             "--from-literal=secretAccessKey=notthekey",
         ];
         kubectl(namespace, &literal).await?;
-        let working = manifests::backup_to_store();
+        let working = manifests::throwaway_backup();
         let cases = [
             (
                 "credentials",

@@ -1,4 +1,4 @@
-//! The status follows a store that is emptied, and tells a cluster that is made anew of the backups beside it.
+//! The status follows a store that is emptied, and tells a cluster that gets its store later of the backups beside it.
 
 use pgherd_e2e::{
     Result,
@@ -56,6 +56,9 @@ async fn backups_that_are_gone_and_those_of_an_earlier_database_are_in_attention
 
         let earlier = app.status().await?.system_id.ok_or("no system identifier")?;
         kubectl(namespace, &["delete", "pgc/app", "pvc/data-app-0", "--timeout=120s"]).await?;
+        // A cluster that has its store from the beginning would not start empty.
+        apply(namespace, &manifests::cluster("app", 1, "")).await?;
+        app.wait_ready(1).await?;
         apply(namespace, &manifest).await?;
         wait_attention(namespace, "EarlierDatabase").await?;
         let (_, message) = app.wait_condition("BackupHealthy", "False").await?;

@@ -31,6 +31,7 @@ const CASES: [(&str, &str, u32, &str, &str); 3] = [
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn converted_manifests_serve_and_make_a_backup() -> Result<()> {
     in_namespace("e2e-convert", async |client, namespace| {
+        store::forget("converted/").await?;
         kubectl(
             namespace,
             &["create", "secret", "generic", "ledger-admin", "--from-literal=password=of-the-superuser"],

@@ -120,7 +120,8 @@ async fn make_pair(namespace: &str, secret: &str) -> Result<(String, String)> {
 async fn check_store(namespace: &str) -> Result<()> {
     let keys = store::keys(&format!("{namespace}/")).await?;
     let readable = |key: &str| {
-        ["/backup.json", "/owner.json", ".history"].iter().any(|end| key.ends_with(end)) || key.contains("/locks/")
+        ["/backup.json", "/owner.json", "/retention/_automatic.json", ".history"].iter().any(|end| key.ends_with(end))
+            || key.contains("/locks/")
     };
     let plain: Vec<&String> = keys.iter().filter(|key| !key.ends_with(".age") && !readable(key)).collect();
     claim(plain.is_empty(), || format!("not encrypted: {plain:?}"))?;

@@ -37,6 +37,8 @@ async fn a_chain_of_incremental_backups_comes_back_whole_and_stays_whole() -> Re
     in_namespace("e2e-incremental", async |client, namespace| {
         let has_summaries = major().parse::<u32>()? >= FIRST_MAJOR;
         let summaries = if has_summaries { SUMMARIES } else { "" };
+        // The chain must begin in an empty store.
+        apply(namespace, &manifests::no_backups("c")).await?;
         apply(namespace, &manifests::cluster("c", 1, &format!("{summaries}{}", manifests::backup_to_store()))).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(1).await?;

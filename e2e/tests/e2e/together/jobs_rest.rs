@@ -103,6 +103,8 @@ async fn a_stuck_failure_count_heals_without_a_further_job() -> Result<()> {
 }
 
 async fn start_cluster(client: &Client, namespace: &str, more: &str) -> Result<Cluster> {
+    // The tests count every Job.
+    apply(namespace, &manifests::no_backups("c")).await?;
     apply(namespace, &manifests::cluster("c", 1, &format!("{more}{}", manifests::backup_to_store()))).await?;
     let cluster = Cluster::new(client, namespace, "c");
     cluster.wait_ready(1).await?;

@@ -25,7 +25,11 @@ use crate::{
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn every_verb_of_the_plugin_does_its_job() -> Result<()> {
     in_namespace("e2e-plugin", async |client, namespace| {
-        apply(namespace, &manifests::cluster("c", 2, &(manifests::backup_to_store() + report::SPEC))).await?;
+        apply(
+            namespace,
+            &manifests::cluster("c", 2, &(manifests::backup_to_store() + "    automatic: false\n" + report::SPEC)),
+        )
+        .await?;
         let (view, edit) = (Plugin::with_role(namespace, "view").await?, Plugin::with_role(namespace, "edit").await?);
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(2).await?;

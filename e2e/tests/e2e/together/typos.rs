@@ -62,7 +62,7 @@ async fn a_mistyped_name_of_an_object_ends_no_pod() -> Result<()> {
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn the_advice_for_a_new_cluster_with_a_typo_leads_to_its_cause() -> Result<()> {
     in_namespace("e2e-typos-advice", async |client, namespace| {
-        let (plugin, store) = (Plugin::with_role(namespace, "admin").await?, manifests::backup_to_store());
+        let (plugin, store) = (Plugin::with_role(namespace, "admin").await?, manifests::throwaway_backup());
         let wrong =
             "{apiVersion: v1, kind: Secret, metadata: {name: wrong}, stringData: {accessKeyId: a, secretAccessKey: b}}";
         apply(namespace, wrong).await?;

@@ -15,9 +15,6 @@ use crate::{
 };
 
 const ROWS: &str = "SELECT string_agg(name, ' ' ORDER BY name) FROM marks";
-/// With a suspended schedule, pgherd makes no backup by itself.
-const NO_BACKUPS: &str = "{apiVersion: pgherd.dev/v1alpha1, kind: BackupSchedule, metadata: {name: none}, \
-    spec: {clusterRef: {name: c}, schedule: '@yearly', suspend: true}}";
 const PGDATA: &str = "/var/lib/pgherd/data/pgdata";
 
 #[tokio::test]
@@ -25,7 +22,7 @@ const PGDATA: &str = "/var/lib/pgherd/data/pgdata";
 async fn a_reset_is_reported_and_no_copy_or_look_hides_it() -> Result<()> {
     in_namespace("e2e-reset", async |client, namespace| {
         apply(namespace, &manifests::cluster("c", 1, &manifests::backup_to_store())).await?;
-        apply(namespace, NO_BACKUPS).await?;
+        apply(namespace, &manifests::no_backups("c")).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(1).await?;
         take_backup(client, namespace, "before", "c").await?;
