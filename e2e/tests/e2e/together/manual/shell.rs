@@ -101,7 +101,8 @@ impl<'a> Shell<'a> {
         if let Some((field, _)) =
             command.split_once("pgc shop -o jsonpath='{").and_then(|(_, rest)| rest.split_once(['}', '[']))
         {
-            kubectl(self.namespace, &["explain", &format!("postgrescluster{field}")]).await?;
+            kubectl(self.namespace, &["explain", &format!("postgrescluster{}", field.trim_start_matches("range "))])
+                .await?;
         }
         Ok(tried)
     }
