@@ -93,6 +93,7 @@ pub enum Election {
 /// With a promise in force (the committed W is above 0) only registered voters, the former holder and its predecessor stand, and R + W >
 /// N must hold for the committed and for the pending set, unless the former holder answered: it has everything, and it
 /// wins where the voters alone can't prove that they have. The target of a switchover stands too, if it has the holder's last record.
+/// In mode `Preferred`, a replica without a vote takes the winner's place if it is ahead of the winner.
 ///
 /// If a set in force has W = 0, only a member that is known to have all of the holder's commits can win. Mode `Off` does not demand
 /// that: there everyone who answered may stand, as long as the furthest is within `rules.max_lag`. A holder whose claim
@@ -105,6 +106,7 @@ pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) 
     let best = match register.quorum.acks {
         _ if ballot.needs_all_of_holder => ballot.with_all_of_holder(),
         0 => ballot.without_quorum(rules),
+        _ if rules.mode == Mode::Preferred => ballot.with_quorum().map(|proven| ballot.replace_if_overtaken(proven)),
         _ => ballot.with_quorum(),
     };
     let best = best.map(|best| ballot.replace_if_stale(best));
@@ -262,6 +264,20 @@ impl<'a> Ballot<'a> {
         let is_stale = find_replica_absence(self.register, self.witnesses.mark, best).is_some_and(Absence::is_stale);
         let holder = self.sealed.iter().copied().find(|report| self.is_holder(report) && self.stands(report));
         holder.filter(|_| is_stale).unwrap_or(best)
+    }
+
+    /// A replica near the primary has no vote, and is often ahead of those that vote. It has all that the proven member has, and would
+    /// need a rewind or a new copy if it lost.
+    fn replace_if_overtaken(&self, proven: &'a SealReport) -> &'a SealReport {
+        let register = self.register;
+        let has_overtaken = |report: &&SealReport| {
+            let has_followed = report.term == register.term && Some(report.history.timeline) == register.timeline;
+            has_followed
+                && !self.stands(report)
+                && matches!(compare(report, proven), Relation::Ahead { .. })
+                && self.witnesses.find_shortfall(report).is_none()
+        };
+        self.sealed.iter().copied().find(has_overtaken).unwrap_or(proven)
     }
 
     /// The furthest of these, if it is not too far behind.

@@ -4,6 +4,7 @@ use pgherd_core::{
     agent_api::{ArchiveFinding, SealReport},
     cluster::{
         election::{Election, ElectionRules, elect},
+        mode::Mode,
         promotions::register_promoted,
         register::{Holder, MemberId, Position, Promotion, Register, Term, Voter, VoterSet},
         transitions::register_claimed,
@@ -127,6 +128,19 @@ fn a_replica_that_is_no_voter_never_stands_with_a_quorum() {
     let (pod, candidates) = winner(&register(set(&[1], 1)), &[report(1, 1000), report(3, 9000)]);
     assert_eq!(pod, "shop-1");
     assert_eq!(candidates[1], pair("shop-3", "not a registered voter: it may miss acknowledged commits"));
+}
+
+#[test]
+fn in_the_default_mode_a_replica_without_a_vote_wins_only_if_it_has_more_than_the_proven_voter() {
+    let rules = ElectionRules { mode: Mode::Preferred, ..ElectionRules::default() };
+    let choose = |reports: &[SealReport]| match elect(&register(set(&[2], 1)), reports, rules) {
+        Election::Winner { winner, .. } => Some(winner.pod),
+        Election::Blocked { .. } => None,
+    };
+    assert_eq!(choose(&[report(1, 9000), report(2, 1000)]).as_deref(), Some("shop-1"));
+    assert_eq!(choose(&[report(1, 1000), report(2, 1000)]).as_deref(), Some("shop-2"));
+    assert_eq!(choose(&[SealReport { term: Term(3), ..report(1, 9000) }, report(2, 1000)]).as_deref(), Some("shop-2"));
+    assert_eq!(choose(&[report(1, 9000)]), None);
 }
 
 #[test]

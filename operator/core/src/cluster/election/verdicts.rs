@@ -43,6 +43,9 @@ impl Ballot<'_> {
         if let Some(shortfall) = self.find_exclusion(report) {
             return shortfall.to_string();
         }
+        if !self.stands(report) && Some(report) == winner {
+            return "has no vote, but has all that the voters have, and more".to_owned();
+        }
         if !self.stands(report) {
             return "not a registered voter: it may miss acknowledged commits".to_owned();
         }
