@@ -19,7 +19,14 @@ use pgherd_agent::{
     },
     volume::VolumeError,
 };
-use pgherd_core::backup::lost::{BranchVerdict, LostBranch, decide_fate};
+use pgherd_core::{
+    backup::lost::{BranchVerdict, LostBranch, decide_fate},
+    postgres::{
+        lsn::Lsn,
+        rewind::{DiscardedCommits, DiscardedWal},
+        version::VersionLayout,
+    },
+};
 
 use crate::{
     control::second,
@@ -78,6 +85,11 @@ impl TailStorage for Tails {
         let data = self.volume.content_of(directory)?.lock().unwrap().clone();
         let lsn = data.flushed_lsn();
         Some(FoundEnd::At(OwnEnd { history: data.history, lsn, known_to: lsn, segment_bytes: SEGMENT_BYTES }))
+    }
+
+    /// The simulation has no pages that could keep a hint.
+    async fn observe_discarded(&self, _: &Agent, _: &OwnEnd, fork: Lsn, _: VersionLayout) -> Option<DiscardedWal> {
+        Some(DiscardedWal { checkpoint: fork, commits: DiscardedCommits::None })
     }
 
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {

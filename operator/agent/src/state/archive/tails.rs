@@ -7,12 +7,7 @@ use pgherd_core::{
     agent_api::DivergentTail,
     backup::lost::LostBranch,
     cluster::register::{MemberId, Term},
-    postgres::{
-        lsn::Lsn,
-        rewind::{DiscardedCommits, DiscardedWal},
-        timeline::TimelineHistory,
-        version::VersionLayout,
-    },
+    postgres::{lsn::Lsn, rewind::DiscardedWal, timeline::TimelineHistory, version::VersionLayout},
 };
 use serde::{Deserialize, Serialize};
 
@@ -88,16 +83,13 @@ pub trait TailStorage: Send + Sync {
     /// None if neither the WAL nor `pg_control` of this data directory can be read.
     async fn observe_end(&self, directory: &Path) -> Option<FoundEnd>;
     /// What a rewind of this instance's data directory to `fork` would discard. None if the last checkpoint before the fork is not found.
-    /// The default is for the simulation, which has no pages that could keep a hint.
     async fn observe_discarded(
         &self,
-        _agent: &Agent,
-        _own: &OwnEnd,
+        agent: &Agent,
+        own: &OwnEnd,
         fork: Lsn,
-        _layout: VersionLayout,
-    ) -> Option<DiscardedWal> {
-        Some(DiscardedWal { checkpoint: fork, commits: DiscardedCommits::None })
-    }
+        layout: VersionLayout,
+    ) -> Option<DiscardedWal>;
     /// None only if it is proven that no client relies on a commit of the tail, or that a user has ordered their loss.
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch>;
     /// Uploads the segments that are still there to a prefix of their own.
