@@ -286,8 +286,8 @@ pub struct PostgresClusterSpec {
     /// Secrets to pull the image with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_pull_secrets: Option<Vec<LocalReference>>,
-    /// If true, the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation
-    /// are carried out once this is removed. Backups and test restores go on, but retention deletes nothing and the mirror pauses.
+    /// If true, the operator does not fail over, and changes nothing but the replicas that commits wait for. PostgreSQL keeps running.
+    /// Requests by annotation are carried out once this is removed. Backups and test restores go on, but retention deletes nothing and the mirror pauses.
     /// This field counts even while the rest of the spec is invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspend: Option<bool>,

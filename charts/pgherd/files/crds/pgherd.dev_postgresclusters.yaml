@@ -3440,8 +3440,8 @@ spec:
                 type: object
               suspend:
                 description: |-
-                  If true, the operator changes nothing and does not fail over. PostgreSQL keeps running. Requests by annotation
-                  are carried out once this is removed. Backups and test restores go on, but retention deletes nothing and the mirror pauses.
+                  If true, the operator does not fail over, and changes nothing but the replicas that commits wait for. PostgreSQL keeps running.
+                  Requests by annotation are carried out once this is removed. Backups and test restores go on, but retention deletes nothing and the mirror pauses.
                   This field counts even while the rest of the spec is invalid.
                 nullable: true
                 type: boolean
