@@ -24,6 +24,9 @@ pub(crate) fn version() -> String {
 /// The part of a spec that makes a commit wait for one replica.
 pub(crate) const REQUIRED: &str = "  synchronous: {mode: Required, replicas: 1}\n";
 
+/// The part of a spec that lets a commit wait for no replica.
+pub(crate) const ASYNCHRONOUS: &str = "  synchronous: {mode: \"Off\"}\n";
+
 /// The part of a spec that archives and backs up to the tests' store.
 pub(crate) fn backup_to_store() -> String {
     format!("  backup:\n{}", store::object_store_yaml(4))

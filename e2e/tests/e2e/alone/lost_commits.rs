@@ -20,7 +20,8 @@ const COUNT: &str = "SELECT count(*) FROM t";
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn commits_that_only_a_returning_primary_has_are_reported_and_can_be_opened_in_a_copy() -> Result<()> {
     alone_in_namespace("e2e-lost-commits", async |client, namespace| {
-        apply(namespace, &manifests::cluster("c", 2, &manifests::backup_to_store())).await?;
+        apply(namespace, &manifests::cluster("c", 2, &(manifests::backup_to_store() + manifests::ASYNCHRONOUS)))
+            .await?;
         let cluster = Cluster::new(client, namespace, "c");
         let before = cluster.wait_ready(2).await?;
         psql(namespace, "c-0", "app", "CREATE TABLE t AS SELECT 1 AS n").await?;

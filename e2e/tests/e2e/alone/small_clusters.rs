@@ -24,9 +24,10 @@ async fn read_mark(cluster: &Cluster) -> Result<Mark> {
 }
 
 /// The replica is away for more than a minute in which no client commits. Then the primary's node dies, and the replica returns.
+/// Only mode `Off` fails over then, because a commit of the last two seconds can't be ruled out.
 async fn lose_both_in_turn(cluster: &Cluster, more: &str) -> Result<()> {
     let namespace = cluster.namespace.as_str();
-    apply(namespace, &manifests::cluster("c", 2, more)).await?;
+    apply(namespace, &manifests::cluster("c", 2, &format!("{more}{}", manifests::ASYNCHRONOUS))).await?;
     let before = cluster.wait_ready(2).await?;
     let (primary_node, replica_node) = (cluster.node_of("c-0").await?, cluster.node_of("c-1").await?);
     claim(primary_node != replica_node, || "both instances are on one node".to_owned())?;

@@ -15,7 +15,7 @@ use crate::{in_namespace, manifests};
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_replica_that_has_missed_a_minute_of_asynchronous_commits_is_not_promoted() -> Result<()> {
     in_namespace("e2e-asynchronous", async |client, namespace| {
-        apply(namespace, &manifests::cluster("c", 2, "")).await?;
+        apply(namespace, &manifests::cluster("c", 2, manifests::ASYNCHRONOUS)).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(2).await?;
         kubectl(namespace, &["create", "quota", "no-pods", "--hard=pods=0"]).await?;
