@@ -36,6 +36,8 @@ pub(crate) enum Group {
     Surroundings,
     /// Planned changes, alone and together with a fault.
     Changes,
+    /// Faults and planned changes of clusters with the default synchronous mode.
+    Defaults,
     /// The object store, while WAL is archived, a backup is made, and one is read.
     Store,
     /// A node that learns late where a Service leads.

@@ -11,6 +11,7 @@ mod backups;
 mod clients;
 mod control_plane;
 mod cuts;
+mod defaults;
 mod departures;
 mod disk;
 mod events;

@@ -21,7 +21,7 @@ async fn begin(scene: &Scene) -> Result<Cluster> {
     psql(NAMESPACE, &scene.primary()?, "app", "ALTER TABLE probe REPLICA IDENTITY FULL").await?;
     let manifest = format!(
         "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nmetadata: {{name: moved}}\nspec:\n  version: {}\n  instances: 3\n  \
-         storage: {{size: 1Gi}}\n  synchronous: {{mode: Required, replicas: 1}}\n  postgresql: {{parameters: {{wal_level: logical}}}}\n  \
+         storage: {{size: 1Gi}}\n  postgresql: {{parameters: {{wal_level: logical}}}}\n  \
          migration: {{from: {{clusterRef: {{name: {}}}}}}}\n",
         major(),
         scene.cluster.name

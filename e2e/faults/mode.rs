@@ -10,6 +10,10 @@ pub(crate) const NAMESPACE: &str = "faults";
 /// The cluster that a fault needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Mode {
+    /// Three instances, whose manifest does not mention `synchronous`.
+    Default,
+    /// The same with two instances.
+    Pair,
     /// A commit waits for one of two replicas.
     Required,
     /// A commit waits for nobody.
@@ -24,9 +28,9 @@ pub(crate) enum Mode {
     SingleDisk,
     /// As `Required`, with an archive and backups in an object store to which the way is a proxy.
     Backed,
-    /// As `Required`, with an earlier major version of PostgreSQL.
+    /// As `Default`, with an earlier major version of PostgreSQL.
     Former,
-    /// As `Required`, with what another server needs to follow it.
+    /// As `Default`, with what another server needs to follow it.
     Logical,
     /// As `Off` with two instances, each on a disk of its own, and with the object store of `Backed`.
     SmallDisks,
@@ -35,7 +39,9 @@ pub(crate) enum Mode {
 }
 
 impl Mode {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 13] = [
+        Self::Default,
+        Self::Pair,
         Self::Required,
         Self::Off,
         Self::Single,
@@ -52,6 +58,8 @@ impl Mode {
     /// The cluster's name.
     pub(crate) fn cluster(self) -> &'static str {
         match self {
+            Self::Default => "plain",
+            Self::Pair => "pair",
             Self::Required => "f",
             Self::Off => "async",
             Self::Single => "single",
@@ -69,7 +77,7 @@ impl Mode {
     pub(crate) fn instances(self) -> u32 {
         match self {
             Self::Single | Self::SingleDisk => 1,
-            Self::SmallDisks | Self::SmallDisksAlone => 2,
+            Self::Pair | Self::SmallDisks | Self::SmallDisksAlone => 2,
             _ => 3,
         }
     }
@@ -103,14 +111,18 @@ impl Mode {
     /// Whether a logical consumer follows the ledger. A slot would hold WAL on the disks whose free room the faults plan, an upgrade from 15
     /// refuses it, a migration has its own, and an earlier operator does not report its loss.
     pub(crate) fn has_consumer(self) -> bool {
-        matches!(self, Self::Required | Self::Off | Self::Single | Self::Backed)
+        matches!(self, Self::Default | Self::Pair | Self::Required | Self::Off | Self::Single | Self::Backed)
             && std::env::var_os("PGHERD_E2E_EARLIER").is_none()
     }
 
     pub(crate) fn manifest(self) -> String {
-        let waits =
-            !matches!(self, Self::Off | Self::Single | Self::SingleDisk | Self::SmallDisks | Self::SmallDisksAlone);
-        let mode = if waits { "{mode: Required, replicas: 1}" } else { "{mode: \"Off\"}" };
+        let mode = match self {
+            Self::Default | Self::Pair | Self::Single | Self::SingleDisk | Self::Former | Self::Logical => "",
+            Self::Off | Self::SmallDisks | Self::SmallDisksAlone => "  synchronous: {mode: \"Off\"}\n",
+            Self::Required | Self::OwnDisk | Self::Ext4Disk | Self::Backed => {
+                "  synchronous: {mode: Required, replicas: 1}\n"
+            }
+        };
         let (size, class) =
             (self.size(), self.disks().map(|class| format!(", storageClassName: {class}")).unwrap_or_default());
         let parameter = match self {
@@ -122,7 +134,7 @@ impl Mode {
         let more = if self.has_store() { store.as_str() } else { "" };
         format!(
             "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nmetadata: {{name: {}}}\nspec:\n  version: {}\n  instances: {}\n  \
-             storage: {{size: {size}{class}}}\n  synchronous: {mode}\n  postgresql: {{parameters: {{{parameter}}}}}\n{more}",
+             storage: {{size: {size}{class}}}\n{mode}  postgresql: {{parameters: {{{parameter}}}}}\n{more}",
             self.cluster(),
             if self == Self::Former { "15".to_owned() } else { major() },
             self.instances()

@@ -46,7 +46,7 @@ pub(crate) async fn addresses(scene: &Scene, from: From) -> Result<Vec<String>> 
 }
 
 /// Cuts the primary, does the work, and takes the cut away whatever came of it.
-async fn while_cut(
+pub(crate) async fn while_cut(
     scene: &Scene,
     from: From,
     direction: Direction,

@@ -73,7 +73,7 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     cluster::install_operator_of(Some(earlier)).await?;
     store::forget(&format!("{NAMESPACE}/")).await?;
     store::provide_credentials(client, NAMESPACE).await?;
-    let more = format!("  synchronous: {{mode: Required, replicas: 1}}\n  backup:\n{}", store::object_store_yaml(4));
+    let more = format!("  backup:\n{}", store::object_store_yaml(4));
     apply(NAMESPACE, &single("c", &more).replace("instances: 1", "instances: 3")).await?;
     let cluster = Cluster::new(client, NAMESPACE, "c");
     let [forked, expired] = stuck_archives::prepare(client).await?;
@@ -125,6 +125,15 @@ async fn replace_operator(cluster: &Cluster, version: Option<&Path>, step: &str)
     tokio::join!(take_backup(cluster, step), tokio::time::sleep(WATCH)).0?;
     let schedules = kubectl(NAMESPACE, &["get", "pgbs", "-o=name"]).await?;
     claim(schedules.trim().is_empty(), || format!("a cluster of the earlier operator has got {schedules} unasked"))?;
+    // An earlier operator's default may be mode `Off`, in which the failover that follows could lose rows.
+    if version.is_some() {
+        cluster.patch(json!({"spec": {"synchronous": {"mode": "Required"}}})).await?;
+    }
+    until("commits to wait for a replica", TIMEOUT, async || {
+        let found = cluster.status().await?.synchronous.map_or(0, |synchronous| synchronous.effective);
+        Ok(Polled::done_if(found == 1, || format!("they wait for {found}")))
+    })
+    .await?;
     let after = (postmasters(NAMESPACE)?, cluster.wait_ready(3).await?.term);
     claim(before.0.len() == 3 && after == before, || format!("postmasters and term were {before:?}, and are {after:?}"))
 }

@@ -2,7 +2,7 @@
 //! results of different times can be compared.
 
 use crate::{
-    archive, backups, clients, control_plane, departures,
+    archive, backups, clients, control_plane, defaults, departures,
     fault::{
         Fault, Group, Plan,
         Property::{
@@ -32,8 +32,17 @@ macro_rules! faults {
 
 /// All of them.
 pub(crate) fn all() -> Vec<Fault> {
-    let groups =
-        [of_primary, of_control_plane, of_succession, of_disks, of_surroundings, of_changes, of_store, of_slow_node];
+    let groups = [
+        of_primary,
+        of_control_plane,
+        of_succession,
+        of_disks,
+        of_surroundings,
+        of_changes,
+        of_defaults,
+        of_store,
+        of_slow_node,
+    ];
     groups.into_iter().flat_map(|list| list()).collect()
 }
 
@@ -206,6 +215,35 @@ fn of_changes() -> Vec<Fault> {
 }
 
 #[rustfmt::skip]
+fn of_defaults() -> Vec<Fault> {
+    faults! { Defaults:
+        "70" "default-node-cut" "the primary's node is cut from everything" Default (node_faults::node_cut) [GoalSeconds(10)];
+        "70" "default-node-dead" "the primary's node dies" Default (node_faults::node_dead) [GoalSeconds(10)];
+        "70" "default-replicas-cut-first" "the primary is cut from its replicas, writes alone, and then hangs" Default (defaults::replicas_cut_first);
+        "70" "default-old-reads" "a client keeps reading from a primary that is cut from everybody" Default (defaults::old_reads) [GoalSeconds(10)];
+        "70" "default-two-zones" "each of two zones is lost in turn" Default (defaults::two_zones);
+        "70" "default-two-nodes" "each of two nodes is lost in turn" Default (defaults::two_nodes) [RebuildsAllReplicas];
+        "70" "default-replica-away-first" "a replica stays away, and then the primary hangs" Default (defaults::replica_away_first);
+        "70" "default-replica-changes" "a replica is drained and rebuilt, and another one comes and goes" Default (defaults::replica_changes) [RebuildsAllReplicas];
+        "70" "default-hibernated" "the cluster is hibernated, woken, and scaled to one instance and back" Default (defaults::hibernated_and_single);
+        "70" "default-switchover" "a switchover is asked for" Default (membership::switchover) [GoalSeconds(3), PlannedChange];
+        "70" "default-rollout" "instances restart for a change of the spec" Default (rollouts::alone) [PlannedChange];
+        "70" "default-power-cut" "all instances lose their power" Default (power::cut);
+        "70" "default-move" "the operators and the future primary are killed during a planned move to a standby" Default (standbys::operators_and_holder_killed);
+        "70" "pair-node-cut" "the node of the primary of two instances is cut from everything" Pair (node_faults::node_cut) [GoalSeconds(10)];
+        "70" "pair-postmaster-killed" "kill -9 of that primary's postmaster" Pair (processes::postmaster_killed) [GoalSeconds(5)];
+        "70" "pair-pod-deleted" "that primary's pod is deleted" Pair (pods::deleted) [GoalSeconds(5), PlannedChange];
+        "70" "pair-replica-cut-first" "the primary is cut from its only replica, writes alone, and then hangs" Pair (defaults::replicas_cut_first) [Short];
+        "70" "pair-replica-lost" "the only replica hangs or is late, also in a suspended cluster" Pair (defaults::last_replica_lost);
+        "70" "pair-replica-changes" "the only replica is drained and rebuilt, and another one comes and goes" Pair (defaults::replica_changes) [RebuildsAllReplicas];
+        "70" "pair-hibernated" "two instances are hibernated, woken, and scaled to one and back" Pair (defaults::hibernated_and_single);
+        "70" "pair-drained" "the node of the primary of two instances is drained" Pair (membership::drained) [GoalSeconds(3), PlannedChange];
+        "70" "pair-rollout" "two instances restart for a change of the spec" Pair (rollouts::alone) [PlannedChange];
+        "70" "pair-power-cut" "both instances lose their power" Pair (power::cut);
+    }
+}
+
+#[rustfmt::skip]
 fn of_store() -> Vec<Fault> {
     faults! { Store:
         "47" "store-down" "the store closes every connection while WAL is archived" Backed (archive::down) [GoalSeconds(2)];
@@ -257,7 +295,7 @@ mod tests {
     fn every_number_of_the_list_is_there_and_every_name_is_used_once() {
         let all = all();
         let numbers: BTreeSet<u32> = all.iter().filter_map(|fault| fault.number.parse().ok()).collect();
-        assert_eq!(numbers, (1..=53).chain(56..=69).collect());
+        assert_eq!(numbers, (1..=53).chain(56..=70).collect());
         let names: BTreeSet<&str> = all.iter().map(|fault| fault.name).collect();
         assert_eq!(names.len(), all.len());
     }

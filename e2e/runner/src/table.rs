@@ -74,6 +74,7 @@ fn faults() -> Vec<Part> {
         fault_part("slow-node", &[Release], 5, "--group slow-node"),
         fault_part("disks", &[Release], 35, "--group disks"),
         fault_part("changes", &[Release], 35, "--group changes").needs("load-former"),
+        fault_part("defaults", &[Release], 25, "--group defaults"),
         fault_part("store", &[Release], 30, "--group store"),
         fault_part("cuts", &[Release], 20, "cuts --first 1 --runs 36").needs("load-former").together(4),
         fault_part("pairs", &[Release], 12, "pairs --first 1 --runs 8").needs("load-former load-pgvector").together(3),
