@@ -1,4 +1,4 @@
-//! What was measured: `target/bench/failover.json` and a table.
+//! What was measured: `target/bench/failover-MODE.json` and a table.
 
 use std::fmt;
 
@@ -140,12 +140,12 @@ impl Figures {
     }
 }
 
-/// Writes `target/bench/failover.json`.
-pub(crate) fn keep(all: &[Figures]) -> Result<()> {
+/// Writes `target/bench/failover-MODE.json`.
+pub(crate) fn keep(all: &[Figures], mode: &str) -> Result<()> {
     let folder = root().join("target/bench");
     std::fs::create_dir_all(&folder)?;
     let summaries: Vec<_> = all.iter().map(Figures::summarise).collect();
-    std::fs::write(folder.join("failover.json"), serde_json::to_string_pretty(&summaries)?)?;
+    std::fs::write(folder.join(format!("failover-{mode}.json")), serde_json::to_string_pretty(&summaries)?)?;
     Ok(())
 }
 

@@ -12,6 +12,7 @@ mod migration;
 mod pgbench;
 mod planned_move;
 mod pooled_loss;
+mod price;
 mod processor;
 mod psql;
 mod readers;
@@ -42,18 +43,18 @@ use ways::Way;
 const NAMESPACE: &str = "bench";
 /// Besides the client that inserts a row each 10 ms: clients that rewrite rows, each some 50 times a second.
 const LOAD: u32 = 4;
-/// Three instances, a commit waits for one replica.
+/// Three instances.
 const CLUSTER: &str = "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nmetadata: {name: b}\nspec:\n  version: 17\n  \
-                       instances: 3\n  storage: {size: 1Gi}\n  synchronous: {mode: Required, replicas: 1}\n";
+                       instances: 3\n  storage: {size: 1Gi}\n";
 
 #[derive(Parser)]
 struct Cli {
     /// How often each is done.
     #[arg(long, default_value_t = 20)]
     runs: u32,
-    /// `synchronous.mode`. In another one than Required a cut node loses rows, and the run fails.
-    #[arg(long, default_value = "Required")]
-    mode: String,
+    /// Values of `synchronous.mode`, separated by commas. Mode Off is only a control: it has no goals, and may lose rows.
+    #[arg(long, default_value = "Preferred", value_delimiter = ',')]
+    mode: Vec<String>,
     /// Only ways of these names.
     only: Vec<String>,
 }
@@ -72,9 +73,45 @@ async fn main() -> Result<()> {
     operators::heal().await;
     control_plane::wait_api().await?;
     cluster::install_operator().await?;
+    let mut wrong = Vec::new();
+    for mode in &cli.mode {
+        let missed = measure_ways(&client, &cli, mode).await?;
+        wrong.extend(missed.into_iter().filter(|_| mode != "Off"));
+    }
+    let parts = [
+        (switchovers::LOADED, switchovers::measure_loaded(&client, cli.runs).boxed_local()),
+        (switchovers::POOLED, switchovers::measure_pooled(&client, cli.runs).boxed_local()),
+        (pooled_loss::NAME, pooled_loss::measure(&client, cli.runs).boxed_local()),
+        (switchovers::PAIR, switchovers::measure_pair(&client, cli.runs).boxed_local()),
+        (readers::SMALL.0, readers::measure(&client, readers::SMALL).boxed_local()),
+        (readers::LARGE.0, readers::measure(&client, readers::LARGE).boxed_local()),
+        (consumer::NAME, consumer::measure(&client, cli.runs).boxed_local()),
+        (upgrade::NAME, upgrade::measure(&client).boxed_local()),
+        (migration::NAME, migration::measure(&client).boxed_local()),
+        (hosted::NAME, hosted::measure(&client).boxed_local()),
+        (planned_move::NAME, planned_move::measure(&client).boxed_local()),
+        (restore::NAME, restore::measure(&client).boxed_local()),
+        (replay::NAME, replay::measure(&client, cli.runs).boxed_local()),
+        (reset::NAME, reset::measure(&client).boxed_local()),
+        (idle::NAME, idle::measure(&client, cli.runs).boxed_local()),
+        (writes::NAME, writes::measure(&client, cli.runs).boxed_local()),
+        (price::NAME, price::measure(&client, cli.runs).boxed_local()),
+        (busy::NAME, busy::measure(&client).boxed_local()),
+    ];
+    for (name, part) in parts.into_iter().filter(|(name, _)| cli.is_chosen(name)) {
+        if let Err(error) = part.await {
+            println!("{name} failed: {error}");
+            wrong.push(error.to_string());
+        }
+    }
+    if wrong.is_empty() { Ok(()) } else { Err(wrong.join("; ").into()) }
+}
+
+/// Measures the chosen ways in one mode, and returns what went wrong.
+async fn measure_ways(client: &kube::Client, cli: &Cli, mode: &str) -> Result<Vec<String>> {
     namespace::recreate(NAMESPACE).await?;
-    apply(NAMESPACE, &CLUSTER.replace("Required", &json!(cli.mode).to_string())).await?;
-    let cluster = Cluster::new(&client, NAMESPACE, "b");
+    apply(NAMESPACE, &format!("{CLUSTER}  synchronous: {}\n", json!({"mode": mode}))).await?;
+    let cluster = Cluster::new(client, NAMESPACE, "b");
     let mut all = Vec::new();
     for way in Way::ALL.iter().filter(|way| cli.is_chosen(way.name())) {
         let mut figures = Figures::new(*way);
@@ -95,42 +132,15 @@ async fn main() -> Result<()> {
             nodes::heal_all().await;
         }
         all.push(figures);
-        figures::keep(&all)?;
+        figures::keep(&all, mode)?;
     }
-    println!("{}", figures::render(&all));
-    println!("the same figures: target/bench/failover.json");
+    println!("mode {mode}:\n{}", figures::render(&all));
+    println!("the same figures: target/bench/failover-{mode}.json");
     let lost: u64 = all.iter().flat_map(|figures| &figures.runs).map(|run| run.lost).sum();
     namespace::remove(NAMESPACE).await?;
     let mut wrong = figures::missed(&all);
-    let parts = [
-        (switchovers::LOADED, switchovers::measure_loaded(&client, cli.runs).boxed_local()),
-        (switchovers::POOLED, switchovers::measure_pooled(&client, cli.runs).boxed_local()),
-        (pooled_loss::NAME, pooled_loss::measure(&client, cli.runs).boxed_local()),
-        (switchovers::PAIR, switchovers::measure_pair(&client, cli.runs).boxed_local()),
-        (readers::SMALL.0, readers::measure(&client, readers::SMALL).boxed_local()),
-        (readers::LARGE.0, readers::measure(&client, readers::LARGE).boxed_local()),
-        (consumer::NAME, consumer::measure(&client, cli.runs).boxed_local()),
-        (upgrade::NAME, upgrade::measure(&client).boxed_local()),
-        (migration::NAME, migration::measure(&client).boxed_local()),
-        (hosted::NAME, hosted::measure(&client).boxed_local()),
-        (planned_move::NAME, planned_move::measure(&client).boxed_local()),
-        (restore::NAME, restore::measure(&client).boxed_local()),
-        (replay::NAME, replay::measure(&client, cli.runs).boxed_local()),
-        (reset::NAME, reset::measure(&client).boxed_local()),
-        (idle::NAME, idle::measure(&client, cli.runs).boxed_local()),
-        (writes::NAME, writes::measure(&client, cli.runs).boxed_local()),
-        (busy::NAME, busy::measure(&client).boxed_local()),
-    ];
-    for (name, part) in parts.into_iter().filter(|(name, _)| cli.is_chosen(name)) {
-        if let Err(error) = part.await {
-            println!("{name} failed: {error}");
-            wrong.push(error.to_string());
-        }
-    }
-    if lost > 0 {
-        wrong.push(format!("{lost} acknowledged rows are missing"));
-    }
-    if wrong.is_empty() { Ok(()) } else { Err(wrong.join("; ").into()) }
+    wrong.extend((lost > 0).then(|| format!("{lost} acknowledged rows are missing")));
+    Ok(wrong)
 }
 
 async fn run_once(cluster: &Cluster, way: Way) -> Result<Run> {

@@ -24,7 +24,7 @@ echo $! >pid
 wait $!
 echo $(($(cut -d ' ' -f 3 pgbench_log.* | sort -n | tail -n 1) / 1000))";
 
-/// Two asynchronous instances, on which eight clients write as fast as they can.
+/// Two instances with the defaults, on which eight clients write as fast as they can.
 pub(crate) async fn measure_loaded(client: &kube::Client, runs: u32) -> Result<()> {
     with_namespace(NAMESPACE, async |_| {
         let spec = json!({"instances": 2, "resources": {"limits": {"memory": "1Gi"}}});

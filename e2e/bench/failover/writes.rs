@@ -37,7 +37,8 @@ pub(crate) async fn measure(client: &kube::Client, runs: u32) -> Result<()> {
         // The local nodes share the processors evenly, so a pod's share would depend on its neighbours.
         let node = kubectl(NAMESPACE, &["get", "nodes", "-o=jsonpath={.items[0].metadata.name}"]).await?;
         let place = json!({"kubernetes.io/hostname": node});
-        let spec = json!({"instances": 2, "resources": {"limits": {"memory": "1Gi"}}, "nodeSelector": place});
+        // The controls replicate asynchronously too.
+        let spec = json!({"instances": 2, "synchronous": {"mode": "Off"}, "resources": {"limits": {"memory": "1Gi"}}, "nodeSelector": place});
         let bench = Pgbench::start(client, NAMESPACE, spec, SCALE).await?;
         let primary = bench.cluster.primary().await?;
         let settings = psql(NAMESPACE, &primary, "postgres", SETTINGS).await?;
