@@ -9,7 +9,6 @@ spec:
   version: 17
   instances: 3
   storage: {size: 2Gi}
-  synchronous: {mode: Required, replicas: 1}
   postgresql:
     parameters: {work_mem: 16MB}
   backup:
