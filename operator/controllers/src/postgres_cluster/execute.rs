@@ -228,7 +228,9 @@ impl Round<'_> {
         let written = match kind {
             // What the primary has done with a pending set was said of this very version: voters that left and came back meanwhile leave
             // the same content behind.
-            ChangeKind::Voters if stored.view.register.pending.is_some() => self.replace_exactly(stored, register).await?,
+            ChangeKind::Voters if stored.view.register.pending.is_some() => {
+                self.replace_exactly(stored, register).await?
+            }
             // A holder is lost only while it has not renewed.
             ChangeKind::GiveUp => self.replace_exactly(stored, register).await?,
             _ => self.replace_if_same(&stored.view.register, register).await?,
