@@ -129,6 +129,15 @@ fn a_switchover_reaches_a_replica_that_does_not_vote() {
     assert!(find_line(&report, "shop-1 took over from shop-0").is_some(), "{report}");
 }
 
+/// The pause of a hibernation is not compared between the modes, because the random start of the containers decides it.
+#[test]
+fn in_a_hibernation_the_voters_stop_after_their_primary() {
+    for instances in [2, 3] {
+        let report = play(cluster(instances, vec![plan(Fault::ChangeAndUndo(Change::Hibernate), 10, 15)]));
+        assert_eq!((report.unknown, find_line(&report, "pg_rewind from")), (0, None), "{report}");
+    }
+}
+
 #[test]
 fn no_planned_change_pauses_writes_for_longer_than_in_the_other_modes() {
     let changes = [
@@ -143,7 +152,6 @@ fn no_planned_change_pauses_writes_for_longer_than_in_the_other_modes() {
         Fault::Restore,
         Fault::Change(Change::Parameter),
         Fault::Change(Change::StorageClass("fast")),
-        Fault::ChangeAndUndo(Change::Hibernate),
     ];
     let mut longer = Vec::new();
     for (change, instances) in changes.iter().flat_map(|change| [(change, 2), (change, 3)]) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use pgherd_core::{
     agent_api::{Phase, WorkKind},
     cluster::{
-        admission::serves_without,
+        admission::may_wait_for,
         mark::Mark,
         register::{Position, Register, Term},
         switchover::may_cut_stop_short,
@@ -41,8 +41,9 @@ const ROUTES_CHANGE_AFTER_DELETION: Duration = Duration::from_millis(1_600);
 const POOLERS_PAUSE: Duration = Duration::from_secs(2);
 /// The last check is repeated if the poolers have taken longer than this.
 const CHECK_HOLDS: Duration = Duration::from_millis(100);
-/// A replica that commits wait for delays its stop by at most so long. The kubelet grants two seconds to a pod that is deleted by force.
-const DISMISSAL: Duration = Duration::from_millis(1_500);
+/// A voter delays its stop by at most so long. It must outlast a primary whose pod is deleted at the same time, as in a hibernation. That
+/// primary would otherwise end with commits that nobody has confirmed, and would need a rewind.
+const DISMISSAL: Duration = Duration::from_secs(3);
 /// The API server must answer the last check within this time.
 const LAST_CHECK: Duration = Duration::from_secs(4);
 /// Most nodes know of a change of a Service after so long. For the others, the former primary then starts with a closed port.
@@ -236,9 +237,8 @@ pub(super) async fn await_dismissal(agent: &Agent) {
         return;
     }
     let mut register = agent.lease.register.subscribe();
-    let is_needed =
-        |register: &Register| !register.state().is_term_over() && !serves_without(register, &agent.identity.pod);
-    let is_dismissed = |seen: &Option<Seen>| seen.as_ref().is_none_or(|seen| !is_needed(&seen.lease.register));
+    let is_dismissed =
+        |seen: &Option<Seen>| seen.as_ref().is_none_or(|seen| !may_wait_for(&seen.lease.register, &agent.identity.pod));
     if timeout(DISMISSAL, async { register.wait_for(is_dismissed).await.map(drop) }).await.is_err() {
         tracing::info!("commits still wait for this replica, but it stops now");
     }

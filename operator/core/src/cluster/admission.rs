@@ -55,6 +55,13 @@ pub fn serves_without(register: &Register, pod: &str) -> bool {
     is_led_by_another && !register.state().is_term_over() && others >= set.acks as usize
 }
 
+/// The primary's commits may wait for this pod. That also holds beside other voters, because they may be stopping at the same time.
+#[must_use]
+pub fn may_wait_for(register: &Register, pod: &str) -> bool {
+    let set = register.quorum_to_apply();
+    !register.state().is_term_over() && set.acks > 0 && set.voters.iter().any(|voter| voter.pod == pod)
+}
+
 /// True where nothing has to be waited for: a commit waits for nobody (W = 0), nobody has ever seen this cluster, or no
 /// voter was ever registered, so that nobody else can be elected.
 #[must_use]
