@@ -32,12 +32,19 @@ pub mod keys {
     pub const REBUILD: &str = "pgherd.dev/rebuild";
     /// Annotation on a PostgresCluster: `accept` gives up the way back from a major upgrade. Removed likewise.
     pub const UPGRADE: &str = "pgherd.dev/upgrade";
+    /// Annotation on a PostgresCluster: lets a major upgrade or its rollback discard data. The status prints its value, which names one
+    /// loss on one occasion, so it may stay on the object.
+    pub const ACCEPT_LOSS: &str = "pgherd.dev/accept-loss";
     /// Annotation on a PostgresCluster: `dismiss` ends the report of an earlier database in the object store. It stays on the object.
     pub const EARLIER_DATABASE: &str = "pgherd.dev/earlier-database";
     /// Annotation on a PostgresCluster that shows `CommitsLost`. Its value is the time that the status names, so it can't apply to a later loss.
     pub const DISMISS_LOST_COMMITS: &str = "pgherd.dev/dismiss-lost-commits";
     /// Annotation on a standby whose image sorts text differently from its source. Its value is the source's system identifier.
     pub const ACCEPT_SORT_ORDER: &str = "pgherd.dev/accept-sort-order";
+    /// Annotation on a PostgresCluster whose roles trust each other. Its value is the number of the flaw, so it can't accept another one.
+    pub const ACCEPT_POOLER_FLAW: &str = "pgherd.dev/accept-pooler-flaw";
+    /// Annotation on a cluster's ConfigMap, StatefulSet and NetworkPolicy: what it may leave open for the clients that it has, as JSON.
+    pub const ALLOWANCE: &str = "pgherd.dev/allowance";
     /// Annotation on a PostgresCluster that shows `RestoreInDoubt`. Its value is the object's UID, so it can't apply to a later object.
     pub const RESTORE_ANYWAY: &str = "pgherd.dev/restore-anyway";
     /// Annotation on a PostgresCluster that shows `BackupsFound`. Its value is the object's UID, so it can't apply to a later object.
@@ -68,6 +75,8 @@ pub mod keys {
     pub const IMAGES: &str = "pgherd.dev/images";
     /// Annotation on volume claims: the keys that `spec.storage` or `spec.walStorage` has put there, as JSON.
     pub const CLAIM_KEYS: &str = "pgherd.dev/claim-keys";
+    /// Annotation on volume claims: the `bootstrap.recovery` that their data has come from, as JSON.
+    pub const RECOVERY: &str = "pgherd.dev/recovery";
     /// Label that Kubernetes gives each pod of a StatefulSet: the pod's name.
     pub const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
     /// The standard label whose value is `pgherd`.

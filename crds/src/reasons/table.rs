@@ -275,9 +275,12 @@ reasons! {
     RegisterUnreadable => NeedsYou, "the cluster's Lease was edited and can't be read", "undo the edit: `kubectl edit lease CLUSTER`";
     ForeignObject => NeedsYou, "another object has a name that pgherd needs",
         "choose another cluster name, or delete that object: `kubectl delete KIND NAME`";
-    RecoverySkipped | VolumesKept => NeedsYou, "the cluster used existing volumes instead of the backup",
+    RecoverySkipped => NeedsYou, "the cluster refuses clients, because its volumes hold a database that has not come from the recovery in its spec",
+        "to serve the data of these volumes, remove `spec.bootstrap`"
+        or "delete the cluster and its volumes, and apply it again" losing "the data on these volumes", "volumes.md#if-the-manifest-asks-for-a-recovery";
+    VolumesKept => NeedsYou, "the cluster serves the data of its existing volumes, and has not repeated the recovery",
         "to keep the data of these volumes, remove `spec.bootstrap`"
-        or "delete the cluster and its volumes, and apply it again" losing "the data on these volumes", "operate.md#delete-a-cluster";
+        or "delete the cluster and its volumes, and apply it again" losing "the data on these volumes", "volumes.md#if-the-manifest-asks-for-a-recovery";
 
     // Changes.
     InvalidSpec | Unreadable | ParametersRefused | ClusterInvalid => NeedsYou, "a value in the spec was refused",
@@ -311,6 +314,10 @@ reasons! {
         "operate.md#several-changes-at-once";
     RestoreRefused | UpgradeRefused | MigrationRefused => NeedsYou, "the change was refused and has not begun",
         "remove the obstacle that the message names, or revert the change: `kubectl edit pgc CLUSTER`";
+    RollbackRefused => NeedsYou, "`version` was set back after a major upgrade, but the cluster keeps the new version and its data",
+        "raise `version` again: `kubectl edit pgc CLUSTER`"
+        or "roll back with the command in the message" losing "everything that was written since the upgrade",
+        "major-upgrades.md#roll-back";
     RestoreRolledBack => NeedsYou, "a restore in place was given up, and the data from before serves again",
         "remove the cause and set a new `spec.restore.id`, or remove `spec.restore`: `kubectl edit pgc CLUSTER`";
     MigrationFailing => NeedsYou, "a migration can't copy a table, apply a change or move the writes, and tries again until the cause is gone",
@@ -324,8 +331,10 @@ reasons! {
         "move the setting into the spec unless pgherd manages it, then run `ALTER SYSTEM RESET name` on that instance";
 
     // Databases, roles and clients.
-    ReindexNeeded => NeedsYou, "text sorts differently than when the indexes were built, so queries may miss rows",
-        "run `REINDEX DATABASE NAME`, and then the second statement in the message";
+    Reindexing => Notice, "the image sorts text differently than when the indexes were built, so pgherd rebuilds them, and queries can be slow meanwhile",
+        "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "images.md#if-the-new-image-sorts-text-differently";
+    ReindexNeeded => NeedsYou, "an index or a partition does not fit the image's sort order or the processor, and pgherd can't repair it",
+        "remove the cause that the message names, such as duplicate rows, and then run `REINDEX INDEX CONCURRENTLY NAME`", "images.md#what-pgherd-cant-repair";
     DatabaseDropped => NeedsYou, "the application's database was dropped",
         "find the drop in this list, and undo it before the primary restarts: `kubectl pgherd look CLUSTER`", "troubleshoot.md#the-applications-database-is-gone";
     SessionRefused => NeedsYou, "PostgreSQL refuses pgherd's own session",
@@ -340,6 +349,8 @@ reasons! {
         r"set the password again with `\password NAME` in psql, or allow `md5` in `spec.postgresql.pgHba`";
     RoleRefused | RoleSecretMissing | RoleConflict | DropBlocked => NeedsYou, "a role differs from its declaration",
         "remove the obstacle or the duplicate that the message names: `kubectl describe pgc,pgr`";
+    RightsRemain => NeedsYou, "a role has special rights, although the manifest no longer declares the role or these rights",
+        "declare the role as it should be, or run the statements of the message: `kubectl pgherd psql CLUSTER`", "databases.md#take-a-right-away";
     NamespaceRefused => NeedsYou, "a PostgresRole names a cluster that does not admit its namespace",
         "have the cluster's owner add the namespace to `spec.roleNamespaces`: `kubectl edit pgc CLUSTER`", "tenants.md";
     ScriptFailed => NeedsYou, "a script of `spec.scripts` has failed, and the scripts after it wait",
@@ -363,6 +374,13 @@ reasons! {
         "restore its Secret, or have pgherd create a new authority: `kubectl delete secret CLUSTER-ca CLUSTER-tls`";
     PoolerVulnerable => Notice, "a pooler runs a PgBouncer in which a client can act as another role",
         "set the pooler's `image` to one with PgBouncer 1.26.2 or later, or set its `mode` to `Session`";
+    PoolModeRefused => NeedsYou, "a pooler runs in mode `Session`, because in mode `Transaction` its PgBouncer would let a client act as another role",
+        "set the pooler's `image` to one with PgBouncer 1.26.2 or later, or set its `mode` to `Session`. If all roles trust each other, accept the flaw as the message says",
+        "pooler.md#the-flaw-of-the-mode-transaction";
+    NoClientAdmitted => Notice, "a NetworkPolicy of yours restricts the cluster's pods, and no policy admits a client to PostgreSQL or to the metrics",
+        "name the clients in `spec.networkPolicy.clients` or `metricsClients`, as the message says", "network.md#a-namespace-that-restricts-ingress";
+    OpenDespitePolicy => Notice, "a NetworkPolicy of yours restricts the cluster's pods, but pgherd's policy admits everybody, so that no client is cut off",
+        "name the clients in `spec.networkPolicy.clients` or `metricsClients`, as the message says", "network.md#a-namespace-that-restricts-ingress";
     SessionsBlocked => Notice, "one transaction has held up other sessions for a minute, because they need its locks",
         "see who waits for whom, and end the transaction at the root: `kubectl pgherd top CLUSTER`", "slow.md#a-session-holds-a-lock";
     CpuThrottled => Notice, "for two minutes, an instance has been paused at its CPU limit in most periods",

@@ -16,7 +16,7 @@ pub const INSTANCES_CURRENT: &str = "InstancesCurrent";
 pub const CHANGES_PROCEED: &str = "ChangesProceed";
 /// Text sorts as it did when the indexes were built. Only there while it is False.
 pub const COLLATIONS_CURRENT: &str = "CollationsCurrent";
-/// `spec.bootstrap.recovery` was not carried out, since the cluster's volumes had a database already. Only there while it is True.
+/// `spec.bootstrap.recovery` was not carried out, since the cluster's volumes had a database already. With the reason of the same name, clients are refused. Only there while it is True.
 pub const RECOVERY_SKIPPED: &str = "RecoverySkipped";
 /// Clients can open every database, and every role can log in. Only there while it is False.
 pub const ACCESSIBLE: &str = "Accessible";
@@ -42,6 +42,8 @@ pub const CPU_SUFFICIENT: &str = "CpuSufficient";
 pub const WAITS: [&str; 3] = [LOCKS_GRANTED, CPU_SUFFICIENT, POOLS_HAVE_ROOM];
 /// No pooler runs a PgBouncer with a known flaw that matters in its mode. A hint, and only there while it is False.
 pub const POOLER_SECURE: &str = "PoolerSecure";
+/// Where another NetworkPolicy restricts the cluster's pods, somebody has chosen their clients. Only there while it is False.
+pub const CLIENTS_CHOSEN: &str = "ClientsChosen";
 /// No part of the spec is left out or looks mistyped. Only there while it is False.
 pub const SPEC_FOLLOWED: &str = "SpecFollowed";
 /// No certificate has expired or expires soon, and the user's newest ones are in use. Only there while it is False.

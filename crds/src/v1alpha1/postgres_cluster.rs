@@ -225,7 +225,8 @@ pub struct PostgresClusterSpec {
     pub replica_source: Option<ReplicaSource>,
     /// Where the data of a new cluster comes from. Default: an empty database. You can correct this field until the
     /// cluster has its database. After that it has no effect, and can be removed. If volumes of an earlier cluster of
-    /// this name hold a database, the cluster uses those instead, and shows the condition `RecoverySkipped`.
+    /// this name hold a database, the cluster keeps those, and shows the condition `RecoverySkipped`. It then admits clients
+    /// only if that database has come from the same recovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
     /// Copies databases from another server while that server stays in use. Use it to move to pgherd, or to a new major

@@ -958,7 +958,8 @@ spec:
                 description: |-
                   Where the data of a new cluster comes from. Default: an empty database. You can correct this field until the
                   cluster has its database. After that it has no effect, and can be removed. If volumes of an earlier cluster of
-                  this name hold a database, the cluster uses those instead, and shows the condition `RecoverySkipped`.
+                  this name hold a database, the cluster keeps those, and shows the condition `RecoverySkipped`. It then admits clients
+                  only if that database has come from the same recovery.
                 nullable: true
                 properties:
                   initdb:
@@ -1845,7 +1846,7 @@ spec:
                   clients:
                     description: |-
                       Who may connect to PostgreSQL and to the poolers, besides the cluster's own pods and backup Jobs. An empty list admits
-                      no client. Default: everybody.
+                      no client. Default: everybody, but nobody if another NetworkPolicy has restricted the pods since the cluster was new.
                     items:
                       description: Pods or addresses, written like an entry of `from` in a NetworkPolicy.
                       properties:
@@ -1933,7 +1934,9 @@ spec:
                     nullable: true
                     type: boolean
                   metricsClients:
-                    description: 'Who may read the metrics that `monitoring` turns on. An empty list admits nobody. Default: everybody.'
+                    description: |-
+                      Who may read the metrics that `monitoring` turns on. An empty list admits nobody. Default: as for `clients`, everybody
+                      unless another NetworkPolicy has restricted the pods since the cluster was new.
                     items:
                       description: Pods or addresses, written like an entry of `from` in a NetworkPolicy.
                       properties:
@@ -2818,7 +2821,7 @@ spec:
                   description: A role of a cluster, with what only somebody who may edit the cluster can give.
                   properties:
                     bypassrls:
-                      description: Whether the role bypasses row-level security.
+                      description: Whether the role bypasses row-level security. Removing `true` revokes that.
                       nullable: true
                       type: boolean
                     connectionLimit:
@@ -2829,27 +2832,29 @@ spec:
                       nullable: true
                       type: integer
                     createdb:
-                      description: Whether it may create databases.
+                      description: Whether it may create databases. Removing `true` revokes that.
                       nullable: true
                       type: boolean
                     createrole:
-                      description: Whether it may create roles.
+                      description: Whether it may create roles. Removing `true` revokes that.
                       nullable: true
                       type: boolean
                     databases:
                       description: |-
-                        The role's databases. A missing database is created, with this role as its owner. Removing an entry drops
-                        nothing.
+                        The role's databases. A missing database is created, with this role as its owner. Removing an entry revokes what its
+                        `access` has granted. It drops nothing, and an owner keeps its database.
                       items:
                         description: A database that a role works in.
                         properties:
                           access:
                             description: |-
-                              What the role may do in the database. `Owner`: it owns the database. `ReadOnly`: it can read all tables of another
-                              role's database, including those that the owner creates later. `ReadWrite`: it can also change their rows. On tables
+                              What the role may do in the database. `Owner`: it owns the database. `Connect`: it can connect to another role's database
+                              and gets a Secret for it, but no rights on its tables. `ReadOnly`: it can also read all tables of that
+                              database, including those that the owner creates later. `ReadWrite`: it can also change their rows. On tables
                               of extensions and privileged roles, it gets no more rights than the database's owner has. Default: `Owner`.
                             enum:
                             - Owner
+                            - Connect
                             - ReadOnly
                             - ReadWrite
                             nullable: true
@@ -2946,7 +2951,7 @@ spec:
                       - name
                       x-kubernetes-list-type: map
                     inRoles:
-                      description: Roles that this role is a member of. Other memberships are left as they are.
+                      description: Roles that this role is a member of. Removing one ends that membership. Memberships that were granted by hand stay.
                       items:
                         maxLength: 63
                         minLength: 1
@@ -2958,7 +2963,7 @@ spec:
                       - message: inRoles must be names without line breaks
                         rule: self.all(r, !r.contains('\n') && !r.contains('\r'))
                     login:
-                      description: 'Whether it may log in. Default: true for a new role.'
+                      description: 'Whether it may log in. Default: true for a new role. Removing `true` locks only a role that was locked by hand before.'
                       nullable: true
                       type: boolean
                     name:
@@ -2994,7 +2999,7 @@ spec:
                       - name
                       type: object
                     replication:
-                      description: Whether the role may open replication connections, as tools for change data capture do.
+                      description: Whether the role may open replication connections, as tools for change data capture do. Removing `true` revokes that.
                       nullable: true
                       type: boolean
                     secret:
@@ -3023,7 +3028,7 @@ spec:
                           type: string
                       type: object
                     superuser:
-                      description: Whether it is a superuser.
+                      description: Whether it is a superuser. Removing `true` revokes that.
                       nullable: true
                       type: boolean
                     validUntil:
@@ -5326,7 +5331,7 @@ spec:
                   kept:
                     description: |-
                       The pod that keeps the old version's data until you set the annotation `pgherd.dev/upgrade: accept`. Until then,
-                      setting `spec.version` back rolls the upgrade back.
+                      you can roll the upgrade back.
                     nullable: true
                     type: string
                   message:
@@ -5338,6 +5343,13 @@ spec:
                       `Pending`, `Checking` or `Refused` (the cluster serves with the version that it has), `Stopping`, `Upgrading`, `Starting`, `Completed`, `Failed` (the
                       cluster serves with the version that it had; the annotation `pgherd.dev/upgrade: retry` tries again), or `Cancelled` (the spec no longer asks for it).
                     type: string
+                  requestedGeneration:
+                    description: |-
+                      The generation of the spec since which `version` asks for an upgrade or a rollback that has not happened yet. The annotation
+                      `pgherd.dev/accept-loss` holds only for this request.
+                    format: int64
+                    nullable: true
+                    type: integer
                   startedAt:
                     description: When the primary was asked to stop, RFC 3339.
                     format: date-time

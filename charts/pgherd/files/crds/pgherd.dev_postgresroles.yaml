@@ -75,18 +75,20 @@ spec:
                 type: integer
               databases:
                 description: |-
-                  The role's databases. A missing database is created, with this role as its owner. Removing an entry drops
-                  nothing.
+                  The role's databases. A missing database is created, with this role as its owner. Removing an entry revokes what its
+                  `access` has granted. It drops nothing, and an owner keeps its database.
                 items:
                   description: A database that a role works in.
                   properties:
                     access:
                       description: |-
-                        What the role may do in the database. `Owner`: it owns the database. `ReadOnly`: it can read all tables of another
-                        role's database, including those that the owner creates later. `ReadWrite`: it can also change their rows. On tables
+                        What the role may do in the database. `Owner`: it owns the database. `Connect`: it can connect to another role's database
+                        and gets a Secret for it, but no rights on its tables. `ReadOnly`: it can also read all tables of that
+                        database, including those that the owner creates later. `ReadWrite`: it can also change their rows. On tables
                         of extensions and privileged roles, it gets no more rights than the database's owner has. Default: `Owner`.
                       enum:
                       - Owner
+                      - Connect
                       - ReadOnly
                       - ReadWrite
                       nullable: true
@@ -192,7 +194,7 @@ spec:
                 nullable: true
                 type: string
               inRoles:
-                description: Roles that this role is a member of. Other memberships are left as they are.
+                description: Roles that this role is a member of. Removing one ends that membership. Memberships that were granted by hand stay.
                 items:
                   maxLength: 63
                   minLength: 1
@@ -204,7 +206,7 @@ spec:
                 - message: inRoles must be names without line breaks
                   rule: self.all(r, !r.contains('\n') && !r.contains('\r'))
               login:
-                description: 'Whether it may log in. Default: true for a new role.'
+                description: 'Whether it may log in. Default: true for a new role. Removing `true` locks only a role that was locked by hand before.'
                 nullable: true
                 type: boolean
               name:

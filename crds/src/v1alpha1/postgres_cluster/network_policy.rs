@@ -14,11 +14,12 @@ pub struct NetworkPolicySettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// Who may connect to PostgreSQL and to the poolers, besides the cluster's own pods and backup Jobs. An empty list admits
-    /// no client. Default: everybody.
+    /// no client. Default: everybody, but nobody if another NetworkPolicy has restricted the pods since the cluster was new.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50))]
     pub clients: Option<Vec<NetworkClient>>,
-    /// Who may read the metrics that `monitoring` turns on. An empty list admits nobody. Default: everybody.
+    /// Who may read the metrics that `monitoring` turns on. An empty list admits nobody. Default: as for `clients`, everybody
+    /// unless another NetworkPolicy has restricted the pods since the cluster was new.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50))]
     pub metrics_clients: Option<Vec<NetworkClient>>,

@@ -19,7 +19,8 @@ pub struct Pooler {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 50))]
     pub instances: Option<u32>,
-    /// When a client's connection to PostgreSQL is free for the next one.
+    /// When a client's connection to PostgreSQL is free for the next one. A new pooler needs PgBouncer 1.26.2 or later for `Transaction`,
+    /// and otherwise runs in mode `Session`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<PoolMode>,
     /// In mode `Transaction`: whether the session is reset before the next client gets it. With `false` short transactions are faster,

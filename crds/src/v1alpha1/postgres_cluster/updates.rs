@@ -54,6 +54,10 @@ pub struct UpgradeStatus {
     /// The generation of the spec that asked for it.
     #[serde(default)]
     pub generation: i64,
+    /// The generation of the spec since which `version` asks for an upgrade or a rollback that has not happened yet. The annotation
+    /// `pgherd.dev/accept-loss` holds only for this request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_generation: Option<i64>,
     /// When the primary was asked to stop, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
@@ -63,7 +67,7 @@ pub struct UpgradeStatus {
     #[schemars(extend("format" = "date-time"))]
     pub completed_at: Option<String>,
     /// The pod that keeps the old version's data until you set the annotation `pgherd.dev/upgrade: accept`. Until then,
-    /// setting `spec.version` back rolls the upgrade back.
+    /// you can roll the upgrade back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<String>,
     /// The first Backup of the upgraded data.
