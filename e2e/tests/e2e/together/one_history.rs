@@ -1,5 +1,5 @@
 //! One archive belongs to one history: a restore that is done twice is refused in the place of the first, and a recovery in the manifest of a
-//! cluster whose volumes are there says that it was not carried out.
+//! cluster whose volumes are there serves no other data as its result.
 
 use pgherd_e2e::{
     Result,
@@ -27,6 +27,15 @@ async fn delete(namespace: &str, with_claims: bool) -> Result<()> {
         kubectl(namespace, &["delete", "pvc/data-app-0", "--timeout=120s"]).await?;
     }
     Ok(())
+}
+
+/// Whether a client on the network gets as far as its password.
+async fn admits_clients(namespace: &str) -> Result<bool> {
+    match psql(namespace, "app-0", "host=localhost dbname=app user=app password=wrong", "SELECT").await {
+        Err(error) if error.to_string().contains("password authentication failed") => Ok(true),
+        Err(error) if error.to_string().contains("pg_hba.conf rejects") => Ok(false),
+        other => Err(format!("a wrong password got the answer {other:?}").into()),
+    }
 }
 
 async fn rows(namespace: &str) -> Result<String> {
@@ -121,9 +130,12 @@ async fn a_recovery_over_volumes_that_were_kept_says_what_was_done_instead() -> 
         let recovery = format!("{}      target: {{immediate: true}}\n", manifests::recovery_from_object("b1"));
         let with = manifests::cluster("app", 1, &format!("{place}{recovery}"));
         apply(namespace, &with).await?;
-        app.wait_ready(1).await?;
-        claim(rows(namespace).await? == "after,before", || "the newest data is lost".to_owned())?;
         let (reason, message) = app.wait_condition("RecoverySkipped", "True").await?;
+        app.wait_condition("PrimaryAvailable", "True").await?;
+        claim(rows(namespace).await? == "after,before", || "the newest data is lost".to_owned())?;
+        claim(!admits_clients(namespace).await? && !app.status().await?.is_true("Ready"), || {
+            "the old data serves".to_owned()
+        })?;
         println!("{reason}: {message}");
         claim(message.contains("data-app-0"), || message.clone())?;
         column(namespace, "RecoverySkipped").await?;
@@ -131,11 +143,12 @@ async fn a_recovery_over_volumes_that_were_kept_says_what_was_done_instead() -> 
         let wrong = ["app-0 took over from app-0", "does not say why"];
         claim(wrong.iter().all(|wrong| !told.contains(wrong)), || told.clone())?;
         claim(told.contains("RecoverySkipped: ") && told.matches("Bootstrapped: ").count() == 1, || told.clone())?;
-        archive_segment(namespace, "app-0").await?;
 
         // Whoever keeps what is there removes it from the manifest, and can't add it again.
         apply(namespace, &manifests::cluster("app", 1, &place)).await?;
         column(namespace, " Ready ").await?;
+        claim(admits_clients(namespace).await?, || "the cluster is Ready, but refuses clients".to_owned())?;
+        archive_segment(namespace, "app-0").await?;
         let refused = apply(namespace, &with).await.err().map(|error| error.to_string()).unwrap_or_default();
         claim(refused.contains("once the cluster has its database"), || refused.clone())?;
 
@@ -144,7 +157,18 @@ async fn a_recovery_over_volumes_that_were_kept_says_what_was_done_instead() -> 
         let again = with.replace(&format!("{namespace}/copy"), &format!("{namespace}/copy-2"));
         apply(namespace, &again).await?;
         app.wait_ready(1).await?;
-        claim(rows(namespace).await? == "before", || "the recovery was not carried out".to_owned())
+        claim(rows(namespace).await? == "before", || "the recovery was not carried out".to_owned())?;
+
+        // The same manifest serves again after an accidental deletion, with what was written since.
+        psql(namespace, "app-0", "app", "INSERT INTO t VALUES ('later')").await?;
+        let noted = r"--for=jsonpath={.metadata.annotations.pgherd\.dev/recovery}";
+        kubectl(namespace, &["wait", "pvc/data-app-0", noted, "--timeout=120s"]).await?;
+        delete(namespace, false).await?;
+        apply(namespace, &again).await?;
+        app.wait_ready(1).await?;
+        claim(rows(namespace).await? == "before,later" && admits_clients(namespace).await?, || {
+            "it does not serve".to_owned()
+        })
     })
     .await
 }

@@ -4,10 +4,17 @@ use jiff::{SignedDuration, Timestamp};
 use pgherd_core::stored_time::has_passed;
 use pgherd_crds::{
     Reason,
-    v1alpha1::{backup::BackupPhase, backup_schedule::BackupTarget},
+    v1alpha1::{
+        backup::BackupPhase,
+        backup_schedule::BackupTarget,
+        conditions::{RECOVERY_SKIPPED, SCRIPTS_CURRENT},
+    },
 };
 
-use crate::job_api::backup::outcome::{BackupFailure, BackupSummary};
+use crate::{
+    job_api::backup::outcome::{BackupFailure, BackupSummary},
+    postgres_cluster::validate::Closure,
+};
 
 /// A backup is tried this often, each time from another source where there is one.
 const MAX_ATTEMPTS: u32 = 3;
@@ -48,8 +55,8 @@ pub struct ClusterFacts {
     pub missing_secret: Option<String>,
     /// The database system identifier is known.
     pub has_system_id: bool,
-    /// It is a copy whose data is not proven to be masked.
-    pub awaits_masking: bool,
+    /// Why its data must stay out of the object store.
+    pub closure: Option<Closure>,
     /// Without the one that keeps the data from before a major upgrade.
     pub pods: Vec<PodFacts>,
 }
@@ -241,11 +248,15 @@ fn decide_start(facts: &BackupFacts, attempt: u32) -> Decision {
     if cluster.primary().is_none() || !cluster.has_system_id {
         return wait(Reason::NoPrimary, format!("the PostgresCluster {name} has no ready primary yet"), false);
     }
-    if cluster.awaits_masking {
+    if let Some(closure) = cluster.closure {
+        let (reason, lacks, condition) = match closure {
+            Closure::OtherData => (Reason::RecoverySkipped, "recovered", RECOVERY_SKIPPED),
+            Closure::Unmasked => (Reason::CopyNotMasked, "masked", SCRIPTS_CURRENT),
+        };
         let message = format!(
-            "the data of the PostgresCluster {name} is not proven to be masked: see its condition ScriptsCurrent"
+            "the data of the PostgresCluster {name} is not proven to be {lacks}: see its condition {condition}"
         );
-        return wait(Reason::CopyNotMasked, message, true);
+        return wait(reason, message, true);
     }
     match decide_source(&cluster.pods, facts.target, &facts.attempts) {
         Some(source_pod) => Decision::Start { attempt, source_pod },

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     job::end::{JobEnd, WorkEnd},
     job_api::backup::outcome::{BackupFailure, BackupOutcome, render_outcome, tests::summary},
+    postgres_cluster::validate::Closure,
 };
 
 pub(super) fn now() -> Timestamp {
@@ -96,7 +97,9 @@ fn what_is_missing_is_named() {
         wait_reason(&with(ClusterFacts { missing_secret: Some("minio".to_owned()), ..cluster() })),
         ("SecretNotFound", true)
     );
-    assert_eq!(wait_reason(&with(ClusterFacts { awaits_masking: true, ..cluster() })), ("CopyNotMasked", true));
+    for (closure, reason) in [(Closure::Unmasked, "CopyNotMasked"), (Closure::OtherData, "RecoverySkipped")] {
+        assert_eq!(wait_reason(&with(ClusterFacts { closure: Some(closure), ..cluster() })), (reason, true));
+    }
     assert_eq!(wait_reason(&with(ClusterFacts { deleting: true, ..cluster() })), ("ClusterDeleted", true));
     assert_eq!(wait_reason(&with(ClusterFacts { has_system_id: false, ..cluster() })), ("NoPrimary", false));
     assert_eq!(wait_reason(&with(ClusterFacts { pods: Vec::new(), ..cluster() })), ("NoPrimary", false));

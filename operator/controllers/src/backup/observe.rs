@@ -33,7 +33,7 @@ use crate::{
     kubernetes::{owner::is_controlled_by, pins::Pins, watched::Watched},
     postgres_cluster::{
         references::observe_references,
-        validate::{ValidatedStore, awaits_masking, store::find_store},
+        validate::{ValidatedStore, find_closure, store::find_store},
     },
 };
 
@@ -58,7 +58,7 @@ pub async fn observe(context: &Context, backup: &Backup, namespace: &str, uid: &
             deleting: cluster.metadata.deletion_timestamp.is_some(),
             has_store: cluster.spec.backup.is_some(),
             has_system_id: cluster.status.as_ref().is_some_and(|status| status.system_id.is_some()),
-            awaits_masking: awaits_masking(cluster, &observe_references(context, cluster)),
+            closure: find_closure(cluster, &observe_references(context, cluster)),
             pods: observe_pods(context, namespace, &cluster_name),
             ..ClusterFacts::default()
         };

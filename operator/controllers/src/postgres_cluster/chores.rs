@@ -7,6 +7,7 @@ mod claim_settings;
 mod deliver_config;
 pub(super) mod expiry;
 mod lowered_limit;
+mod recovered_claims;
 mod refused_clients;
 mod refused_pods;
 mod replace;
@@ -21,6 +22,7 @@ use self::{
     deliver_config::DeliverConfig,
     expiry::WarnOfOverdueCopy,
     lowered_limit::WarnOfLoweredLimit,
+    recovered_claims::NoteRecovery,
     refused_clients::TellRefusedClients,
     refused_pods::RetryRefusedPods,
     replace::{ReplacePods, accounts::ReplaceLockedOutPods},
@@ -60,6 +62,7 @@ pub(super) struct Chores {
     locked_out: ReplaceLockedOutPods,
     refused_pods: RetryRefusedPods,
     retirement: NoteRetirement,
+    recovery: NoteRecovery,
     overdue: WarnOfOverdueCopy,
     refused_clients: TellRefusedClients,
 }
@@ -77,7 +80,8 @@ impl Chores {
             &mut self.locked_out,
             &mut self.refused_pods,
         ];
-        let always: [&mut dyn Chore; _] = [&mut self.retirement, &mut self.overdue, &mut self.refused_clients];
+        let always: [&mut dyn Chore; _] =
+            [&mut self.retirement, &mut self.recovery, &mut self.overdue, &mut self.refused_clients];
         let mut due = if follows_spec { Vec::from(of_spec) } else { Vec::new() };
         due.extend(always);
         for chore in due {

@@ -34,12 +34,21 @@ pub fn observe_references(context: &Context, cluster: &PostgresCluster) -> Refer
     kept_claims.sort();
     let notes =
         claims.iter().filter_map(|claim| Some((claim.name_any(), claim.annotations().get(keys::HANDOVER)?.clone())));
+    let recovery_notes = claims.iter().filter_map(|claim| claim.annotations().get(keys::RECOVERY).cloned()).collect();
     let pods = context.stores.pods.of_cluster(namespace, name);
     let instances = pods
         .iter()
         .filter(|pod| pod.metadata.deletion_timestamp.is_none() && names::ordinal(name, &pod.name_any()).is_some());
     let mounted_identities = instances.map(|pod| find_identity(pod)).collect();
-    References { backup, backup_cluster, live_config, mounted_identities, kept_claims, handover_notes: notes.collect() }
+    References {
+        backup,
+        backup_cluster,
+        live_config,
+        mounted_identities,
+        kept_claims,
+        recovery_notes,
+        handover_notes: notes.collect(),
+    }
 }
 
 fn find_identity(pod: &Pod) -> Option<String> {

@@ -2,6 +2,7 @@
 //! No client here: what the spec refers to is passed in.
 
 mod bootstrap;
+mod closure;
 mod cloud;
 mod cluster;
 mod empty_start;
@@ -50,11 +51,11 @@ use pgherd_crds::{
 };
 
 pub use self::{
+    closure::{Closure, describe_recovery, find_closure},
     cluster::{InstancesKept, Requests, Scheduling, ValidatedCluster, ValidatedStorage, ValidatedStore},
     empty_start::{EmptyStart, build_restore_patch},
     extensions::ExtensionImages,
     image::PendingUpgrade,
-    masking::awaits_masking,
     monitoring::ValidatedMonitoring,
     network_policy::{Admitted, ValidatedNetworkPolicy},
     pooler::ValidatedPooler,
@@ -115,6 +116,7 @@ pub fn validate_cluster(
         app_secret: find_app_secret(&name, spec),
         extensions: extensions::validate_extensions(cluster, upgrade.is_some(), &mut problems),
         upgrade,
+        refused_rollback: None,
         name,
         namespace,
         uid: owner.uid.clone(),
@@ -161,7 +163,8 @@ pub fn validate_cluster(
         standby,
         retired: standby::validate_retired(cluster, &mut problems),
         former_retirement: former_retirement::find_former_retirement(cluster, references, &mut problems),
-        awaits_masking: awaits_masking(cluster, references),
+        closure: find_closure(cluster, references),
+        lacks_recovery: closure::lacks_recovery(cluster, references),
         superuser_clients: spec.roles.iter().flatten().any(|role| is_superuser(&role.name)),
         external_passwords: find_external_passwords(spec),
         has_own_roles: has_owner(spec),

@@ -224,7 +224,7 @@ pub struct InstanceConfig {
     /// The scripts that run in a copy before it admits clients. Their texts are in [`super::paths::COPY_SCRIPTS`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub copy_scripts: Vec<super::ScriptPlan>,
-    /// The data on the volumes is not proven to be masked by these scripts, so no client may connect.
+    /// The data on the volumes is not proven to be the result of the recovery and of these scripts, so no client may connect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_masking: bool,
     /// Clients don't read from a replica whose lag is above this many milliseconds.

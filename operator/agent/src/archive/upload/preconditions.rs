@@ -16,10 +16,10 @@ pub const REMEDY: &str = "set another spec.backup.objectStore.prefix";
 /// What may change is asked again after this time: PostgreSQL tries all the time.
 pub const VALID: Duration = Duration::from_secs(30);
 
-/// Keeps the WAL of a copy out of the store until its data is proven to be masked.
+/// Keeps the WAL of a copy out of the store until its data is proven to be recovered and masked.
 pub(crate) fn refuse_unmasked(agent: &Agent) -> Result<(), String> {
     match agent.config().awaits_masking {
-        true => Err("the data of this copy is not proven to be masked".to_owned()),
+        true => Err("the data of this copy is not proven to be recovered and masked".to_owned()),
         false => Ok(()),
     }
 }

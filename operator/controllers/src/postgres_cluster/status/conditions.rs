@@ -14,6 +14,7 @@ mod former_server;
 mod kept_backups;
 mod lost_commits;
 mod memory;
+mod network;
 mod outside_replica;
 mod parameters;
 mod pooler;
@@ -56,7 +57,7 @@ use self::{
     damage::data_intact,
     pooler::{find_awaited, pooler_available, pooler_secure, pools_have_room},
     primary::primary_available,
-    ready::{Parts, build_ready, find_unended, find_unready, find_unrouted},
+    ready::{Parts, build_ready, find_closed, find_unended, find_unready, find_unrouted},
     replicas::replicas_ready,
     resources::resources_requested,
     roles::{find_pending, roles_current},
@@ -66,8 +67,14 @@ use self::{
     volumes::volumes_have_room,
 };
 use super::{
-    backups::backup_healthy, certificates::certificates_current, credentials::credentials_current, input::StatusInput,
-    mirror::mirror_current, recovery::recovery_skipped, schedules::schedules_healthy, slots::slots_survive,
+    backups::backup_healthy,
+    certificates::certificates_current,
+    credentials::credentials_current,
+    input::StatusInput,
+    mirror::mirror_current,
+    recovery::{find_skipped, recovery_skipped},
+    schedules::schedules_healthy,
+    slots::slots_survive,
 };
 use crate::{
     condition::{Draft, Status, Why, why},
@@ -96,7 +103,7 @@ const NAMED: usize = 10;
 pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]) -> Vec<Draft> {
     let primary = primary_available(input);
     let replicas = replicas_ready(input, members);
-    let stalled = find_stall(input);
+    let stalled = find_stall(input).or_else(|| find_skipped(input));
     let blocked = failover_blocked(input);
     let roles = roles_current(input);
     let scripts = scripts_current(input);
@@ -114,6 +121,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
         _ => find_unready(input, &parts)
             .or_else(|| find_pending(input, roles.as_ref()))
             .or_else(|| find_unrun(input, scripts.as_ref()))
+            .or_else(|| find_closed(input))
             .or_else(|| find_awaited(input, pooler.as_ref()))
             .or_else(|| find_unrouted(input)),
     };
@@ -190,6 +198,7 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         collations_current(input),
         recovery_skipped(input),
         accessible(input),
+        network::clients_chosen(input),
         certificates_current(input),
         spec_followed::spec_followed(input),
         of_problems(MONITORED, &input.applied.monitoring),

@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     agent_api::{Bootstrap, SourceReport},
-    cluster::register::Register,
+    cluster::register::{Register, Term},
 };
 use pgherd_crds::{
     Reason,
@@ -15,7 +15,8 @@ use pgherd_crds::{
 use super::input::StatusInput;
 use crate::{
     clock::Now,
-    condition::{Draft, Status},
+    condition::{Draft, Status, Why},
+    postgres_cluster::validate::Closure,
 };
 
 /// Known when the first primary serves: nobody can tell it later, after other promotions.
@@ -79,23 +80,47 @@ fn find_source<'a>(input: &'a StatusInput<'_>) -> Option<&'a SourceReport> {
 }
 
 /// A cluster that was made anew over volumes that were kept goes on with what they hold: an old manifest that is applied again after an
-/// accident must not cost the newest data. Who wanted to go back has to hear of it.
+/// accident must not cost the newest data. Who wanted to go back has to hear of it, and must not get that data as the result.
 pub(super) fn recovery_skipped(input: &StatusInput<'_>) -> Option<Draft> {
-    let system = input.own_register()?.system_id.as_ref()?;
-    let has_followed = input.cluster.status.standby.as_ref().is_some_and(|standby| standby.reached_time.is_some());
-    if !is_asked_for(input) || has_followed || input.cluster.status.recovery.is_some() || find_source(input).is_some() {
+    let cluster = input.cluster;
+    let has_followed = cluster.status.standby.as_ref().is_some_and(|standby| standby.reached_time.is_some());
+    let is_asked_for = is_asked_for(input) || cluster.closure == Some(Closure::OtherData);
+    if !is_asked_for || has_followed || cluster.status.recovery.is_some() || find_source(input).is_some() {
         return None;
     }
     let known = input.published(RECOVERY_SKIPPED);
-    if let Some(known) = known {
+    if let Some(known) = known.filter(|known| cluster.lacks_recovery || known.reason != Reason::RecoverySkipped) {
         return Some(Draft::kept(known));
     }
-    let claims = input.cluster.kept_claims.join(", ");
+    let register = input.own_register()?;
+    let system = register.system_id.as_ref()?;
+    let is_closed = cluster.closure == Some(Closure::OtherData)
+        || cluster.lacks_recovery && cluster.status.system_id.is_none() && has_found_data(input, register);
+    let volumes = match cluster.kept_claims.as_slice() {
+        [] if !is_closed => return None,
+        [] => "the volumes".to_owned(),
+        claims => format!("the PersistentVolumeClaims {}", claims.join(", ")),
+    };
+    let (reason, effect) = match is_closed {
+        true => (Reason::RecoverySkipped, "It is not known to have come from this recovery, so clients are refused"),
+        false => (Reason::VolumesKept, "The cluster serves it, with all that was written to it"),
+    };
     let message = format!(
-        "spec.bootstrap.recovery was not carried out: the PersistentVolumeClaims {claims} are older than this PostgresCluster, and \
-         the cluster goes on with the database on them (system identifier {system}). To recover instead, delete this PostgresCluster \
-         and these claims, and apply it again; to go back to one of the cluster's own backups, use spec.restore; to keep this database, \
-         remove spec.bootstrap"
+        "spec.bootstrap.recovery was not carried out, because {volumes} hold a database already (system identifier {system}). {effect}. \
+         To recover instead, delete this PostgresCluster and its claims, and apply it again. To keep this database, remove spec.bootstrap; \
+         spec.restore can then take it back to one of its own backups"
     );
-    (!claims.is_empty()).then(|| Draft::new(RECOVERY_SKIPPED, Status::True, Reason::VolumesKept, message))
+    Some(Draft::new(RECOVERY_SKIPPED, Status::True, reason, message))
+}
+
+/// The register was made from what the volumes hold. A new claim can have such a volume too, if it was bound to an old one.
+fn has_found_data(input: &StatusInput<'_>, register: &Register) -> bool {
+    let statuses = || input.observed.pods.iter().filter_map(|pod| pod.status());
+    let has_recovered = statuses().any(|status| status.source.as_ref().is_some_and(|it| it.source.is_recovered()));
+    register.seal_term > Term(1) && statuses().any(|status| status.member.is_some()) && !has_recovered
+}
+
+/// The stall of a cluster that refuses clients for this reason.
+pub(super) fn find_skipped(input: &StatusInput<'_>) -> Option<Why> {
+    recovery_skipped(input).filter(|found| found.reason == Reason::RecoverySkipped).map(|found| found.why())
 }

@@ -26,8 +26,8 @@ use pgherd_crds::{
 use serde_json::{Map, Value};
 
 use super::{
-    ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedNetworkPolicy, ValidatedPooler, ValidatedUpdates,
-    former_retirement::FormerRetirement,
+    Closure, ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedNetworkPolicy, ValidatedPooler,
+    ValidatedUpdates, former_retirement::FormerRetirement,
 };
 use crate::context::declared_script::DeclaredScript;
 use crate::pod::{claims::ClaimSettings, extras::PodExtras, files::StoreSecrets};
@@ -86,8 +86,10 @@ pub struct ValidatedCluster {
     pub retired: bool,
     /// An earlier cluster on the same volumes was retired.
     pub former_retirement: Option<FormerRetirement>,
-    /// It is a copy on old volumes, and their data is not proven to be masked.
-    pub awaits_masking: bool,
+    /// Why its instances refuse all clients.
+    pub closure: Option<Closure>,
+    /// The spec asks for a recovery, and nothing shows yet that the data has come from it.
+    pub lacks_recovery: bool,
     /// Volume claims that are older than the cluster, by name: what they hold, it goes on with.
     pub kept_claims: Vec<String>,
     /// It is a copy that has `bootstrap.recovery.keepFor`.
@@ -155,6 +157,8 @@ pub struct ValidatedCluster {
     pub preference: Option<super::ValidatedPreference>,
     /// The data is to be brought to another major version.
     pub upgrade: Option<PendingUpgrade>,
+    /// The spec asks for a rollback to this major version, but nobody has ordered its loss.
+    pub refused_rollback: Option<u32>,
     /// When instances may restart for a change.
     pub updates: ValidatedUpdates,
     /// What of the spec instances take up with a restart.
@@ -188,6 +192,8 @@ pub struct Requests {
     pub restart: Option<String>,
     /// `pgherd.dev/upgrade`.
     pub upgrade: Option<String>,
+    /// `pgherd.dev/accept-loss`. It stays on the object.
+    pub accept_loss: Option<String>,
     /// `pgherd.dev/dismiss-lost-commits`. It stays on the object.
     pub dismissal: Option<String>,
     /// `pgherd.dev/replace-ca`. It stays on the object.
@@ -206,6 +212,7 @@ impl Requests {
             rebuild: value(keys::REBUILD),
             restart: value(keys::RESTART),
             upgrade: value(keys::UPGRADE),
+            accept_loss: value(keys::ACCEPT_LOSS),
             replace_ca: value(keys::REPLACE_CA),
             dismissal: value(keys::DISMISS_LOST_COMMITS),
         }

@@ -12,9 +12,7 @@ use pgherd_crds::{
 use super::References;
 use crate::condition::Status;
 
-/// Whether the instances must refuse clients, and keep their data out of the object store.
-#[must_use]
-pub fn awaits_masking(cluster: &PostgresCluster, references: &References) -> bool {
+pub(super) fn awaits_masking(cluster: &PostgresCluster, references: &References) -> bool {
     let (spec, status) = (&cluster.spec, cluster.status.as_ref());
     let condition = |type_| status.and_then(|status| status.condition(type_));
     let is_masked_copy = spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.recovery.is_some())

@@ -10,7 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput};
-use crate::condition::Status;
+use crate::{condition::Status, postgres_cluster::validate::Closure};
 
 /// The fields of the spec that a pod takes up only with a restart begin with this if they name a Secret of the object store.
 const STORE_SECRETS: &str = "/backup/";
@@ -36,8 +36,13 @@ pub(super) fn archiving(input: &StatusInput<'_>) -> Draft {
             "no object store is configured: WAL is not archived",
         );
     }
-    if input.cluster.awaits_masking {
-        let message = "archiving begins when the data is proven to be masked: see the condition ScriptsCurrent";
+    if let Some(closure) = input.cluster.closure {
+        let message = match closure {
+            Closure::OtherData => "archiving begins when the cluster admits clients: see the condition Ready",
+            Closure::Unmasked => {
+                "archiving begins when the data is proven to be masked: see the condition ScriptsCurrent"
+            }
+        };
         return Draft::new(ARCHIVING, Status::Unknown, Reason::ArchivingPending, message);
     }
     let Some(archive) = input.holder_status().filter(|status| status.is_primary).map(|status| &status.archive) else {

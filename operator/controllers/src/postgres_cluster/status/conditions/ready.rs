@@ -16,7 +16,10 @@ use super::{
     volumes::{name_deletion, volumes_stay},
     why,
 };
-use crate::{condition::Status, postgres_cluster::validate::InstancesKept};
+use crate::{
+    condition::Status,
+    postgres_cluster::validate::{Closure, InstancesKept},
+};
 
 /// The conditions that have a part in it.
 pub(super) struct Parts<'a> {
@@ -101,6 +104,15 @@ fn find_held_scale_down(input: &StatusInput<'_>) -> Option<Why> {
         }
         InstancesKept::ForOtherChange | InstancesKept::ForRetirement | InstancesKept::ForInvalidSpec => None,
     }
+}
+
+/// The instances learn a moment after the operator that they may admit clients.
+pub(super) fn find_closed(input: &StatusInput<'_>) -> Option<Why> {
+    let mut statuses = input.observed.pods.iter().filter_map(|pod| pod.status());
+    let is_closed = input.cluster.closure.is_some() || statuses.any(|status| status.awaits_masking);
+    let reason =
+        if input.cluster.closure == Some(Closure::Unmasked) { Reason::ScriptsPending } else { Reason::Routing };
+    is_closed.then(|| why(reason, "clients are refused until every instance knows that its data may be served"))
 }
 
 /// A script connects as soon as the cluster is Ready, so the Service has to work by then.

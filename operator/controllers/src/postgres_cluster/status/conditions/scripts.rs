@@ -3,7 +3,7 @@
 use pgherd_core::agent_api::Bootstrap;
 use pgherd_crds::{Reason, v1alpha1::conditions::SCRIPTS_CURRENT};
 
-use super::{Draft, StatusInput, Why, recovery_skipped, why};
+use super::{Draft, StatusInput, Why, recovery_skipped};
 use crate::{
     condition::Status,
     context::scripts::{Masking, ScriptsState},
@@ -38,14 +38,15 @@ pub(super) fn scripts_current(input: &StatusInput<'_>) -> Option<Draft> {
 
 /// All that was due has run. The message names what a reader of the spec might not expect.
 fn judge_done(input: &StatusInput<'_>, outdated: &[String], masking: &Masking) -> Draft {
-    let is_copy = input.cluster.bootstrap != Bootstrap::Initdb || input.cluster.awaits_masking;
+    let is_closed = input.cluster.closure.is_some();
+    let is_copy = input.cluster.bootstrap != Bootstrap::Initdb || is_closed;
     let mut missed = if is_copy { masking.unrun.clone() } else { Vec::new() };
     // Whoever applies a copy again with a changed script expects the new text to have run.
-    if recovery_skipped(input).is_some() || input.cluster.awaits_masking {
+    if recovery_skipped(input).is_some() || is_closed {
         missed.extend_from_slice(&masking.changed);
     }
     if !missed.is_empty() {
-        let effect = if input.cluster.awaits_masking { " Clients are refused." } else { "" };
+        let effect = if is_closed { " Clients are refused." } else { "" };
         let message = format!(
             "the data is not masked by {}, because a script with run: EachCopy runs only while a copy is restored.{effect} If this cluster \
              should be a masked copy, delete it and its PersistentVolumeClaims, and apply it again. Otherwise remove spec.bootstrap",
@@ -78,11 +79,5 @@ pub(super) fn find_unrun(input: &StatusInput<'_>, scripts: Option<&Draft>) -> Op
     let scripts = scripts?;
     let waits = scripts.reason == Reason::ScriptsPending && !input.cluster.suspended;
     let is_on_old_volumes = scripts.reason == Reason::CopyNotMasked && recovery_skipped(input).is_some();
-    if waits || is_on_old_volumes || scripts.reason == Reason::ScriptFailed {
-        return Some(scripts.why());
-    }
-    let mut statuses = input.observed.pods.iter().filter_map(|pod| pod.status());
-    let is_closed = input.cluster.awaits_masking || statuses.any(|status| status.awaits_masking);
-    is_closed
-        .then(|| why(Reason::ScriptsPending, "clients are refused until every instance knows that the data is masked"))
+    (waits || is_on_old_volumes || scripts.reason == Reason::ScriptFailed).then(|| scripts.why())
 }

@@ -1,5 +1,7 @@
 //! What is said of backups, of the archive and of a recovery is about this cluster's own place and history.
 
+mod kept_volumes;
+
 use std::sync::Arc;
 
 use pgherd_core::{

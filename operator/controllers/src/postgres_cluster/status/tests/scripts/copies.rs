@@ -11,7 +11,7 @@ use crate::{
     postgres_cluster::{
         build::config_map::build_instance_config,
         test_support::images,
-        validate::{References, validate_cluster},
+        validate::{References, describe_recovery, validate_cluster},
     },
 };
 
@@ -38,6 +38,7 @@ fn a_copy_on_old_volumes_admits_clients_only_while_it_is_proven_to_be_masked() {
     of_earlier_cluster.uid = "earlier".into();
     let mut references = References {
         kept_claims: vec!["data-shop-0".into()],
+        recovery_notes: vec![describe_recovery(&object).unwrap().to_string()],
         live_config: Some(of_earlier_cluster),
         ..References::default()
     };
@@ -65,5 +66,5 @@ fn a_copy_on_old_volumes_admits_clients_only_while_it_is_proven_to_be_masked() {
         assert_eq!(references.live_config.as_ref().unwrap().awaits_masking, is_closed, "{state:?}");
     }
     object.spec.bootstrap = None;
-    assert!(!validate_cluster(&object, &references, &images()).unwrap().awaits_masking);
+    assert_eq!(validate_cluster(&object, &references, &images()).unwrap().closure, None);
 }
