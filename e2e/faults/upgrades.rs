@@ -5,16 +5,19 @@ use std::time::Duration;
 use pgherd_e2e::{
     Result,
     cluster::{TIMEOUT, describe},
-    control_plane, nodes, operators,
+    control_plane, loss_order, nodes, operators,
     wait::{Polled, until},
 };
 use serde_json::json;
 
 use crate::scene::{Scene, claim};
 
-/// Asks for the next version, and waits until the primary has stopped for it.
+/// Asks for the next version, and waits until the primary has stopped for it. It accepts the loss of the rough workload's unlogged rows.
 async fn begin(scene: &Scene) -> Result<()> {
     scene.cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
+    if wait_phase(scene, &["Refused", "Upgrading", "Starting", "Completed"]).await? == "Refused" {
+        loss_order::run_command(&scene.cluster, &loss_order::wait_command(&scene.cluster).await?).await?;
+    }
     wait_phase(scene, &["Upgrading", "Starting", "Completed"]).await.map(drop)
 }
 

@@ -1,17 +1,19 @@
 //! A major upgrade in place: what pg_upgrade refuses changes nothing, and what it takes serves again with all rows.
 
+use kube::Client;
 use pgherd_crds::v1alpha1::postgres_cluster::UpgradeStatus;
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl},
+    loss_order::{find_command, run_command, wait_command},
     postgres::psql,
     wait::{Polled, until},
 };
 use serde_json::json;
 
 use crate::{
-    checks::{claim, wait_follows},
+    checks::{claim, take_backup, wait_follows},
     in_namespace, manifests,
 };
 
@@ -46,6 +48,7 @@ async fn a_cluster_gets_another_major_version_in_place() -> Result<()> {
         check_and_end_helper(namespace, &cluster.primary().await?).await?;
 
         psql(namespace, &cluster.primary().await?, "app", "DROP TABLE odd").await?;
+        run_command(&cluster, &wait_command(&cluster).await?).await?;
         let done = wait_phase(&cluster, 17, "Completed").await?;
         println!("from {:?} to {:?}", done.started_at, done.completed_at);
         let after = cluster.wait_ready(2).await?;
@@ -59,14 +62,23 @@ async fn a_cluster_gets_another_major_version_in_place() -> Result<()> {
         psql(namespace, &cluster.primary().await?, "app", "DELETE FROM t").await?;
 
         // Back to what one replica has kept.
-        cluster.patch(json!({"spec": {"version": 15}})).await?;
+        let first = revert_without_order(&cluster, client, "first").await?;
+        cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
+        until("the refusal to end", TIMEOUT, async || {
+            Ok(find_command(&cluster.status().await?).map_or(Polled::Done(()), |it| Polled::NotYet(it.to_owned())))
+        })
+        .await?;
+        run_command(&cluster, &first).await?;
+        let second = revert_without_order(&cluster, client, "second").await?;
+        claim(second != first, || format!("{first} was printed on two occasions"))?;
+        run_command(&cluster, &second).await?;
         wait_phase(&cluster, 15, "Completed").await?;
         let after = cluster.wait_ready(3).await?;
         claim(after.system_id == before.system_id, || "the data is not the one of before".into())?;
         check(&cluster, "15.", 3, 100_000).await?;
 
         // And on again, for good.
-        cluster.patch(json!({"spec": {"version": 17}})).await?;
+        cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
         wait_phase(&cluster, 17, "Completed").await?;
         cluster.wait_ready(2).await?;
         cluster.patch(json!({"metadata": {"annotations": {"pgherd.dev/upgrade": "accept"}}})).await?;
@@ -115,6 +127,18 @@ async fn an_only_instance_completes_its_upgrade_after_its_pod_was_deleted() -> R
         check_answers(&cluster, "c-0", &answers).await
     })
     .await
+}
+
+/// Reverts the manifest. The upgraded database must keep serving and make this backup. Returns the command that the status prints.
+async fn revert_without_order(cluster: &Cluster, client: &Client, backup: &str) -> Result<String> {
+    let before = cluster.status().await?;
+    cluster.patch(json!({"spec": {"version": 15, "updates": null}})).await?;
+    let command = wait_command(cluster).await?;
+    take_backup(client, &cluster.namespace, backup, &cluster.name).await?;
+    let after = cluster.wait_ready(2).await?;
+    claim((after.term, after.system_id) == (before.term, before.system_id), || "the primary has changed".into())?;
+    check(cluster, "17.", 2, 0).await?;
+    Ok(command)
 }
 
 /// Debian reaches awk through /etc/alternatives, like the libraries of PostGIS. Kubernetes never starts the helper again, so the upgrade

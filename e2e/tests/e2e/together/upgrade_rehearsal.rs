@@ -4,6 +4,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
+    loss_order::{run_command, wait_command},
     postgres::psql,
     realistic::Fixture,
     wait::{Polled, until},
@@ -36,6 +37,10 @@ async fn the_fixture_is_upgraded_after_a_refusal_and_a_failure() -> Result<()> {
         claim(cluster.status().await?.term == before.term, || "the primary has stopped for a refusal".into())?;
 
         run(MANY_TABLES).await?;
+        let command = wait_command(&cluster).await?;
+        let why = wait_phase(&cluster, 17, "Refused").await?.message.unwrap_or_default();
+        claim(why.contains("shop.public.session"), || why.clone())?;
+        run_command(&cluster, &command).await?;
         let why = wait_phase(&cluster, 17, "Failed").await?.message.unwrap_or_default();
         claim(["has failed", "HINT", "not rehearsed"].iter().all(|part| why.contains(part)), || why.clone())?;
         let failover = cluster.wait_ready(2).await?.last_failover;
@@ -45,8 +50,8 @@ async fn the_fixture_is_upgraded_after_a_refusal_and_a_failure() -> Result<()> {
         run("DROP TABLE c; DROP SCHEMA many CASCADE").await?;
         kubectl(namespace, &["annotate", "pgc/c", "pgherd.dev/upgrade=retry"]).await?;
         let done = wait_phase(&cluster, 17, "Completed").await?;
-        let only_unlogged = |it: &str| it.starts_with("with replicas") && it.ends_with("shop.public.session_id_seq");
-        claim(done.message.as_deref().is_some_and(only_unlogged), || format!("{done:?}"))?;
+        let has_failures = |it: &str| it.contains("failed") || it.contains("not rehearsed");
+        claim(!done.message.as_deref().is_some_and(has_failures), || format!("{done:?}"))?;
         cluster.wait_ready(2).await?;
         fixture.check_upgraded(namespace, &cluster.primary().await?).await
     })
@@ -57,7 +62,7 @@ const UNLOGGED: &str = "CREATE UNLOGGED TABLE cache (id serial); INSERT INTO cac
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn a_single_instance_keeps_its_unlogged_rows_and_with_replicas_they_are_named() -> Result<()> {
+async fn a_single_instance_keeps_its_unlogged_rows_and_with_replicas_their_loss_needs_an_order() -> Result<()> {
     in_namespace("e2e-unlogged", async |client, namespace| {
         let upgrade = async |name: &str, instances: u32| {
             apply(namespace, &manifests::cluster(name, instances, "").replace(&manifests::version(), "version: 15"))
@@ -66,6 +71,12 @@ async fn a_single_instance_keeps_its_unlogged_rows_and_with_replicas_they_are_na
             cluster.wait_ready(instances).await?;
             psql(namespace, &cluster.primary().await?, "app", UNLOGGED).await?;
             cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
+            if instances > 1 {
+                let command = wait_command(&cluster).await?;
+                let rows = psql(namespace, &cluster.primary().await?, "app", "SELECT count(*) FROM cache").await?;
+                claim(rows == "40", || format!("{rows} rows are left before the order"))?;
+                run_command(&cluster, &command).await?;
+            }
             let message = wait_phase(&cluster, 17, "Completed").await?.message.unwrap_or_default();
             cluster.wait_ready(instances).await?;
             let left = "SELECT count(*), nextval('cache_id_seq') FROM cache";

@@ -1,8 +1,9 @@
 //! The agent's own session: superuser over the unix socket by peer authentication, with settings of its own, so that no object of a
 //! tenant is ever called by name and no default stands in the way. Every statement is bounded in time: a frozen server is an answer too.
 
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path, pin::pin, time::Duration};
 
+use futures::TryStreamExt;
 use pgherd_backup::replication::settings::observe_superuser;
 use pgherd_core::postgres::session_settings::{HIDDEN, render_statements};
 use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
@@ -212,6 +213,18 @@ impl Session {
             async { self.client.query(prepared.get_or_try_init(|| self.client.prepare(query)).await?, &[]).await };
         let answer = timeout(self.time_limit, ask).await.map_err(|_| SqlError::Timeout)?;
         answer.map_err(|source| SqlError::Statement { statement: beginning(query), source })
+    }
+
+    /// Whether the table with this quoted name has a row. It ends the session, so that the server sends no further rows.
+    ///
+    /// It uses COPY, because planning a query can run the functions of the table's indexes as the superuser.
+    pub(crate) async fn has_rows(self, table: &str) -> Result<bool, SqlError> {
+        let statement = format!("COPY {table} TO STDOUT");
+        let first = async { pin!(self.client.copy_out(&statement).await?).try_next().await };
+        let first = timeout(self.time_limit, first).await.map_err(|_| SqlError::Timeout)?;
+        first
+            .map(|row| row.is_some())
+            .map_err(|source| SqlError::Statement { statement: beginning(&statement), source })
     }
 
     /// Runs statements without values or results.

@@ -1,5 +1,6 @@
 //! Major upgrades with the real pg_upgrade, which also takes data to the version that it has. Two images meet in the tests on Kubernetes.
 
+mod losses;
 mod rehearsal;
 
 use std::{fs, os::unix::fs::symlink, time::Duration};
@@ -25,8 +26,8 @@ use crate::support::{
 
 /// ANALYZE and REINDEX run with a search path on which `label` does not find `norm`.
 const BAD_INDEX: &str = "SET search_path = public; CREATE TABLE c AS SELECT 'Name' AS name; \
-    CREATE FUNCTION norm(t text) RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT lower(t)'; \
-    CREATE FUNCTION label(t text) RETURNS text LANGUAGE plpgsql IMMUTABLE SET search_path = public AS 'BEGIN RETURN norm(t); END'; \
+    CREATE SCHEMA hidden; SET search_path = public, hidden; CREATE FUNCTION hidden.norm(t text) RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT lower(t)'; \
+    CREATE FUNCTION label(t text) RETURNS text LANGUAGE plpgsql IMMUTABLE SET search_path = hidden AS 'BEGIN RETURN norm(t); END'; \
     CREATE INDEX labels ON c (label(name)); ALTER FUNCTION label RESET search_path";
 /// pg_restore inlines this version when it creates the index, and fails.
 const INLINED: &str =

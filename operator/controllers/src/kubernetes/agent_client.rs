@@ -320,14 +320,14 @@ impl AgentClient {
         self.call(agent, Method::POST, "/v1/restore-check", body, STATUS_TIMEOUT).await
     }
 
-    /// `POST /v1/upgrade-check`, within 1 s: the answer, or that it is being looked at.
+    /// `POST /v2/upgrade-check`, within 1 s: the answer, or that it is being looked at.
     pub async fn check_upgrade(
         &self,
         agent: &AgentAddress,
         question: &UpgradeQuestion,
     ) -> Result<UpgradeAnswer, AgentCallError> {
         let body = render_body(agent, question)?;
-        self.call(agent, Method::POST, "/v1/upgrade-check", body, STATUS_TIMEOUT).await
+        self.call(agent, Method::POST, "/v2/upgrade-check", body, STATUS_TIMEOUT).await
     }
 
     /// `POST /v1/scripts`: how far the primary is with these scripts. It starts them unless they are running.

@@ -5,12 +5,16 @@
 //! | a rollout was stopped | the fields that the instances ran with before: [`put_back()`] |
 //! | the spec is invalid | a *stand-in*, which is the last valid spec with the user's present [`orders`]: [`decide_spec`] |
 //! | an upgrade or a scale-down has to wait | the image and the instances that the cluster has: [`fit_to_cluster`] |
+//! | the rollback of an upgrade has no [`LossOrder`] | the version and the image that the cluster has: [`fit_to_cluster`] |
 //!
 //! A stand-in keeps failovers working, and is never applied. A withdrawn order always counts, and a restore, an upgrade or a retirement
 //! begins only from a valid spec. [`Limits`] says which other actions wait.
 
 mod held;
 mod limits;
+mod loss_order;
+#[cfg(test)]
+mod loss_order_tests;
 mod orders;
 mod put_back;
 #[cfg(test)]
@@ -23,7 +27,7 @@ use pgherd_crds::PostgresCluster;
 #[cfg(test)]
 pub(super) use self::held::{hold_back, keep_instances};
 use self::orders::follow_orders;
-pub use self::{held::fit_to_cluster, limits::Limits, put_back::put_back};
+pub use self::{held::fit_to_cluster, limits::Limits, loss_order::LossOrder, put_back::put_back};
 use super::validate::{InvalidSpec, Problem, References, ValidatedCluster, refuse_unread, validate_cluster};
 use crate::settings::ImageMap;
 

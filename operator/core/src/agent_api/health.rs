@@ -34,11 +34,11 @@ pub struct Health {
     /// The instance may miss rows in trigram indexes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_processor: Option<OtherProcessor>,
+    /// None from agents up to 0.11.0, which rebuild no indexes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub indexes: Option<super::IndexReport>,
     /// How often a page of this data directory has failed its checksum.
     pub checksum_failures: u64,
-    /// On a primary that has passed the check of an upgrade: a sentence on the data that the upgrade loses.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub upgrade_losses: Option<String>,
     /// On a primary: PostgreSQL's error when the poolers' role logs in and looks up a password.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pooler_login_error: Option<String>,

@@ -7,6 +7,7 @@ mod data_source;
 mod digest;
 mod empty_start;
 mod health;
+mod indexes;
 mod initdb;
 mod migration;
 mod monitoring;
@@ -44,6 +45,7 @@ pub use empty_start::{EmptyStartRefusal, FoundBackups};
 pub use health::{
     Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayObstacle, Replayed, ReplicaLag, VolumeFault, Wraparound,
 };
+pub use indexes::{IndexRepair, IndexReport};
 pub use initdb::InitdbOptions;
 pub use migration::{
     MIGRATION_WITH_OPTIONS_PATH, MigrationGoal, MigrationOptions, MigrationPhase, MigrationReport, MigrationRequest,
@@ -72,7 +74,7 @@ pub use status::{
     AppliedQuorum, CopyProgress, DivergentTail, InstanceStatus, Phase, PlainRefusals, Receiver, SourceReport, Standby,
     UpstreamSilence, VolumeRoom,
 };
-pub use upgrade::{UpgradeAnswer, UpgradeQuestion, UpgradeReport};
+pub use upgrade::{UpgradeAnswer, UpgradeLosses, UpgradeQuestion, UpgradeReport};
 pub use version::Feature;
 pub use warming::{PagesRequest, Warming};
 pub use work::{Work, WorkKind};

@@ -2,12 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-/// `POST /v1/upgrade-check`: can it be brought there? Asked again and again until the answer is there.
+/// `POST /v2/upgrade-check`: can it be brought there? Asked again and again until the answer is there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UpgradeQuestion {
     /// The major version of PostgreSQL.
     pub version: u32,
+    /// The [`UpgradeLosses::name`] that the user has accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted_losses: Option<String>,
 }
 
 /// The answer.
@@ -16,10 +19,22 @@ pub struct UpgradeQuestion {
 pub enum UpgradeAnswer {
     /// It is being looked at.
     Checking,
-    /// pg_upgrade found nothing in its way.
+    /// pg_upgrade found nothing in its way, and the upgrade loses nothing that the user has not accepted.
     Possible,
     /// What is, and what would help.
     Refused(String),
+    /// Only the user's order is missing.
+    Loses(UpgradeLosses),
+}
+
+/// The data that an upgrade would lose.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct UpgradeLosses {
+    /// The word by which an order names exactly these losses, such as `subscriptions-5d41a0`.
+    pub name: String,
+    /// A sentence for the user.
+    pub description: String,
 }
 
 /// What an instance says of a data directory that pg_upgrade made.

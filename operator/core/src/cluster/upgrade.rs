@@ -159,6 +159,7 @@ fn take_up(input: &UpgradeInput<'_>, version: u32) -> InPlaceStep {
             stop_holder(input, new_mark(version, None), &format!("upgrade to PostgreSQL {version}"))
         }
         Some(UpgradeAnswer::Refused(why)) => InPlaceStep::Refused { why: why.clone() },
+        Some(UpgradeAnswer::Loses(losses)) => InPlaceStep::Refused { why: losses.description.clone() },
         Some(UpgradeAnswer::Checking) | None => InPlaceStep::Check { pod: primary.pod.clone() },
     }
 }

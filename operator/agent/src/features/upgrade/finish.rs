@@ -3,9 +3,13 @@
 
 use std::{sync::Mutex, time::Duration};
 
-use super::{UpgradeError, server::PrivateServer};
+use super::{UpgradeError, extensions::describe_outdated, server::PrivateServer};
 use crate::{
     postgres::{
+        reindex::{
+            mark::{Occasion, mark},
+            repair::{Task, conclude, list_tasks},
+        },
         sort_order::{BYTE_ORDER, list_databases, observe_orders},
         sql::{Session, SqlError},
     },
@@ -23,19 +27,6 @@ const WRITE_SETTINGS: &str = "WITH given AS ( \
     written AS (INSERT INTO pg_db_role_setting SELECT 0, 0, array_agg(setting) FROM given WHERE known \
         HAVING count(*) > 0 AND NOT EXISTS (SELECT FROM pg_db_role_setting WHERE setdatabase = 0 AND setrole = 0)) \
     SELECT name FROM given WHERE NOT known";
-/// Keeps queries from the indexes that may depend on these collations, also inside of an expression or of a type, until a REINDEX has
-/// worked. Returns those statements; the largest come last, and are taken first.
-const INVALIDATE: &str = "WITH invalid AS (UPDATE pg_index i SET indisvalid = false FROM pg_class c \
-        WHERE c.oid = i.indexrelid AND c.relkind = 'i' AND c.oid >= 16384 AND cardinality($1::oid[]) > 0 \
-        AND (i.indcollation::oid[] && $1 OR i.indexprs IS NOT NULL OR i.indpred IS NOT NULL \
-            OR EXISTS (SELECT FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid \
-                WHERE a.attrelid = c.oid AND t.typtype IN ('c', 'd', 'm', 'r'))) RETURNING c.oid) \
-    SELECT format('REINDEX INDEX %s', oid::regclass) FROM invalid ORDER BY pg_relation_size(oid)";
-/// REFRESH COLLATION VERSION fails where only one of the two images has a version.
-const REFRESH: &str = "WITH named AS (UPDATE pg_collation SET collversion = pg_collation_actual_version(oid) \
-        WHERE oid = ANY($1::oid[]) AND collprovider <> 'd') \
-    UPDATE pg_database SET datcollversion = pg_database_collation_actual_version(oid) \
-    WHERE datname = current_database() AND 100 = ANY($1)";
 /// Table by table: vacuumdb stops at the first one that fails.
 const ANALYZE: &str = "SELECT format('ANALYZE %s', oid::regclass) FROM pg_class \
     WHERE relkind IN ('r', 'm', 'p') AND relpersistence <> 't' ORDER BY pg_relation_size(oid)";
@@ -44,13 +35,6 @@ const STATEMENT_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
 /// The status names so many warnings, with so many characters each.
 const MAX_WARNINGS: usize = 10;
 const MAX_CHARS: usize = 300;
-
-/// The indexes of a database that have to be rebuilt.
-struct Rebuild {
-    database: String,
-    collations: Vec<u32>,
-    statements: Vec<String>,
-}
 
 /// Asks the running server of the old version for what [`finish`] needs.
 pub(super) async fn observe_pending(old: &PrivateServer<'_>, slots: &[String]) -> Result<Pending, SqlError> {
@@ -72,12 +56,16 @@ pub async fn finish(server: &PrivateServer<'_>) -> Result<(), UpgradeError> {
     let Some(Record { pending: Some(pending), mut warnings, .. }) = Record::read(server.data)? else { return Ok(()) };
     server.start(&server.configure("autovacuum = off\n")?).await?;
     let done = work(server, &pending).await;
+    let outdated = describe_outdated(server).await;
     server.stop().await?;
     warnings.extend(done?.iter().map(|warning| warning.chars().take(MAX_CHARS).collect::<String>()));
     if warnings.len() > MAX_WARNINGS {
         let more = warnings.split_off(MAX_WARNINGS).len();
         warnings.push(format!("and {more} more: pg_index.indisvalid shows which indexes are invalid"));
     }
+    warnings.extend(
+        outdated.unwrap_or_else(|error| vec![format!("the extensions may need ALTER EXTENSION UPDATE: {error}")]),
+    );
     Ok(Record { warnings, ..Record::default() }.write(server.data)?)
 }
 
@@ -94,14 +82,13 @@ async fn work(server: &PrivateServer<'_>, pending: &Pending) -> Result<Vec<Strin
             row.get::<_, &str>(0)
         ));
     }
-    let mut rebuilds = Vec::new();
-    for database in list_databases(&session).await? {
-        rebuilds.push(invalidate(server, database, pending).await?);
+    let databases = list_databases(&session).await?;
+    for database in &databases {
+        invalidate(server, database, pending).await?;
     }
     // From here on queries give right results, whatever fails.
-    for rebuild in rebuilds {
-        let database = rebuild.database.clone();
-        let failed = maintain(server, rebuild).await;
+    for database in databases {
+        let failed = maintain(server, &database).await;
         let failed = failed.unwrap_or_else(|error| vec![format!("run REINDEX DATABASE and ANALYZE: {error}")]);
         warnings.extend(failed.iter().map(|what| format!("in database {database}, {what}")));
     }
@@ -109,22 +96,21 @@ async fn work(server: &PrivateServer<'_>, pending: &Pending) -> Result<Vec<Strin
 }
 
 /// Other indexes are as good as before, and each rebuilt one is WAL that a replica has to replay before a commit can succeed.
-async fn invalidate(server: &PrivateServer<'_>, database: String, pending: &Pending) -> Result<Rebuild, SqlError> {
-    let session = server.connect(&database).await?;
+async fn invalidate(server: &PrivateServer<'_>, database: &str, pending: &Pending) -> Result<(), SqlError> {
+    let session = server.connect(database).await?;
     let mut changed = observe_orders(&session).await?;
     changed.retain(|now| pending.sort_orders.get(&now.name).map_or(BYTE_ORDER, String::as_str) != now.order);
-    let collations: Vec<u32> = changed.iter().map(|now| now.collation).collect();
-    let statements = session.query(INVALIDATE, &[&collations]).await?.iter().map(|row| row.get(0)).collect();
-    Ok(Rebuild { database, collations, statements })
+    mark(&session, Occasion::NewData, changed.iter().map(|now| now.collation).collect()).await.map(drop)
 }
 
-/// Rebuilds indexes and gathers statistics. Returns what failed.
-async fn maintain(server: &PrivateServer<'_>, rebuild: Rebuild) -> Result<Vec<String>, SqlError> {
-    let (one, other) = (server.connect(&rebuild.database).await?, server.connect(&rebuild.database).await?);
-    let invalid = run_on_both(&one, &other, rebuild.statements).await;
-    if invalid.is_empty() {
-        one.query(REFRESH, &[&rebuild.collations]).await?;
-    }
+/// Rebuilds indexes and gathers statistics. Returns what failed. The first primary tries those indexes again, and checks the partitions.
+async fn maintain(server: &PrivateServer<'_>, database: &str) -> Result<Vec<String>, SqlError> {
+    let (one, other) = (server.connect(database).await?, server.connect(database).await?);
+    let mut tasks = list_tasks(&one).await?;
+    tasks.retain(Task::is_rebuild);
+    tasks.sort_by_key(|task| task.needed_bytes);
+    let invalid = run_on_both(&one, &other, tasks.iter().map(Task::render_rebuild).collect()).await;
+    conclude(&one).await?;
     let tables = one.query(ANALYZE, &[]).await?.iter().map(|row| row.get(0)).collect();
     let unanalyzed = run_on_both(&one, &other, tables).await;
     Ok(invalid.iter().map(|what| format!("an index is invalid because {what}")).chain(unanalyzed).collect())

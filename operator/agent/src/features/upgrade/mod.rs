@@ -3,9 +3,11 @@
 //! Both containers see the volume and this folder at the same paths.
 
 mod error;
+mod extensions;
 pub mod finish;
 pub mod helper;
 mod install_user;
+pub mod losses;
 pub(crate) mod notes;
 pub mod old_programs;
 pub mod pg_upgrade;
@@ -15,7 +17,6 @@ pub mod replica_files;
 pub mod server;
 mod size;
 mod spare;
-mod unlogged;
 
 use std::{
     path::{Path, PathBuf},
@@ -27,10 +28,10 @@ use pgherd_core::agent_api::{UpgradeAnswer, UpgradeQuestion};
 pub use self::error::UpgradeError;
 use self::{
     helper::Errand,
+    losses::Losses,
     notes::Note,
     old_programs::FormerPrograms,
     spare::{keep_telling, observe_spare_memory},
-    unlogged::describe_unlogged,
 };
 use crate::{
     base::{file_work, layout::Layout},
@@ -45,7 +46,7 @@ pub fn meeting_place(layout: &Layout) -> PathBuf {
 
 /// The answer, or that it is being looked at. The server serves meanwhile.
 pub async fn answer(agent: &Arc<Agent>, question: UpgradeQuestion) -> UpgradeAnswer {
-    let look = Box::pin(check(Arc::clone(agent), question.version));
+    let look = Box::pin(check(Arc::clone(agent), question.clone()));
     match agent.upgrade_check.ask(question, look).await {
         // The container that said so has ended, and the next one has not started yet.
         Some(UpgradeAnswer::Possible) if !helper::is_listening(&meeting_place(&agent.layout)) => {
@@ -55,27 +56,43 @@ pub async fn answer(agent: &Arc<Agent>, question: UpgradeQuestion) -> UpgradeAns
     }
 }
 
-async fn check(agent: Arc<Agent>, version: u32) -> UpgradeAnswer {
+async fn check(agent: Arc<Agent>, question: UpgradeQuestion) -> UpgradeAnswer {
     let folder = meeting_place(&agent.layout);
-    let errand = Errand::Check { version, spare_memory: observe_spare_memory() };
+    // The user may take days to decide, and each rehearsal loads the primary.
+    if Note::Losses.read(&folder).is_some()
+        && let answer @ UpgradeAnswer::Loses(_) = check_losses(&agent, &question).await
+    {
+        return answer;
+    }
+    let errand = Errand::Check { version: question.version, spare_memory: observe_spare_memory() };
     let checked = tokio::select! {
         checked = run_errand(&folder, errand) => checked,
         never = keep_telling(&folder) => match never {},
     };
-    if let Err(why) = checked {
-        return UpgradeAnswer::Refused(why);
+    match checked {
+        // The losses come last, so that the answer is fresh when the primary stops.
+        Ok(()) => check_losses(&agent, &question).await,
+        Err(why) => UpgradeAnswer::Refused(why),
     }
-    let losses = match agent.config().instances {
-        0 | 1 => None,
-        _ => describe_unlogged(&agent.layout).await.unwrap_or_else(|error| {
-            Some(format!("with replicas, an upgrade empties the unlogged tables, which could not be listed: {error}"))
-        }),
+}
+
+async fn check_losses(agent: &Agent, question: &UpgradeQuestion) -> UpgradeAnswer {
+    let repair = agent.board.status().health.indexes.and_then(|report| report.repair);
+    if repair.is_some_and(|repair| repair.invalid > 0) {
+        let why = "pg_upgrade would drop the indexes that are invalid until they are rebuilt: see the condition CollationsCurrent";
+        return UpgradeAnswer::Refused(why.to_owned());
+    }
+    let losses = match Losses::observe(agent).await {
+        Ok(losses) => losses,
+        Err(error) => {
+            return UpgradeAnswer::Refused(format!("pgherd can't tell which data the upgrade would lose: {error}"));
+        }
     };
-    if let Err(error) = Note::Unlogged.write(&folder, losses.as_deref().unwrap_or_default()) {
-        tracing::warn!(%error, "the result of the upgrade will not name the unlogged tables");
+    let description = losses.summarize().map(|losses| losses.description).unwrap_or_default();
+    if let Err(error) = Note::Losses.write(&meeting_place(&agent.layout), &description) {
+        tracing::warn!(%error, "the result of the upgrade will not name its losses");
     }
-    agent.board.update(|status| status.health.upgrade_losses = losses);
-    UpgradeAnswer::Possible
+    losses.find_unaccepted(question.accepted_losses.as_deref()).map_or(UpgradeAnswer::Possible, UpgradeAnswer::Loses)
 }
 
 /// Has the container of the next image do it, and runs this image's programs for it meanwhile.

@@ -11,8 +11,8 @@ pub(super) enum Note {
     Skipped,
     /// Why no further check may rehearse it. It continues the words "not rehearsed, because".
     Stopped,
-    /// The unlogged tables that the upgrade empties.
-    Unlogged,
+    /// What the upgrade loses. Only a check that has found no other obstacle writes it.
+    Losses,
 }
 
 impl Note {
@@ -20,7 +20,7 @@ impl Note {
         match self {
             Self::Skipped => "rehearsal.skipped",
             Self::Stopped => "rehearsal.stopped",
-            Self::Unlogged => "unlogged",
+            Self::Losses => "losses",
         }
     }
 
@@ -35,5 +35,5 @@ impl Note {
 
 /// What the user has to know of the last check.
 pub(crate) fn read_warnings(folder: &Path) -> Vec<String> {
-    [Note::Skipped, Note::Unlogged].into_iter().filter_map(|note| note.read(folder)).collect()
+    [Note::Skipped, Note::Losses].into_iter().filter_map(|note| note.read(folder)).collect()
 }

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use pgherd_core::cluster::{changes::Change, register::Register};
 
+use super::LossOrder;
 use crate::postgres_cluster::{
     decide::{
         changes::{claims::find_claim_in_the_way, turn::find_turn},
@@ -33,7 +34,13 @@ pub(in crate::postgres_cluster) fn hold_back<'a>(
     }
     let is_open = |pending: &&PendingUpgrade| register.and_then(Register::upgraded_to) != Some(pending.version);
     let Some(pending) = cluster.upgrade.as_ref().filter(is_open) else { return Cow::Borrowed(cluster) };
-    Cow::Owned(before_upgrade(cluster, pending))
+    let held = before_upgrade(cluster, pending);
+    // A rollback that is in the register has had its order, and is completed.
+    let could_roll_back = register.is_some_and(|register| register.kept().is_some() && !register.awaits_upgrade());
+    if pending.goes_back && could_roll_back && !(LossOrder { cluster, version: pending.version }).permits_rollback() {
+        return Cow::Owned(ValidatedCluster { upgrade: None, refused_rollback: Some(pending.version), ..held });
+    }
+    Cow::Owned(held)
 }
 
 /// The cluster with the version and the image that it had before this upgrade was asked for.

@@ -8,7 +8,7 @@ pub(super) fn decide(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
     let reason = match now.phase {
         UpgradePhase::Refused => "UpgradeRefused",
         UpgradePhase::Failed => "UpgradeFailed",
-        UpgradePhase::Stopping | UpgradePhase::Completed => "UpgradeWarning",
+        UpgradePhase::Completed => "UpgradeWarning",
         _ => return None,
     };
     Some((reason, now.message.clone()?))

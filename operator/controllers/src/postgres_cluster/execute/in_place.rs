@@ -7,7 +7,7 @@ use kube::{
     ResourceExt,
     api::{Patch, PostParams},
 };
-use pgherd_core::agent_api::{RestoreAnswer, UpgradeAnswer, UpgradeQuestion};
+use pgherd_core::agent_api::{RestoreAnswer, UpgradeAnswer};
 use pgherd_crds::{
     Backup, BackupSchedule, BackupSpec,
     names::{self, keys},
@@ -50,15 +50,15 @@ impl Round<'_> {
                     answer => self.remember(request.clone(), answer),
                 };
             }
-            Question::Upgrade { version, image } => {
+            Question::Upgrade { question, image } => {
                 let answer = if pod.helper_images.contains(image) {
-                    let reply = self.agents.check_upgrade(&address, &UpgradeQuestion { version: *version }).await;
+                    let reply = self.agents.check_upgrade(&address, question).await;
                     read_reply(pod, reply, UpgradeAnswer::Refused).filter(|answer| *answer != UpgradeAnswer::Checking)
                 } else {
                     self.provide_helper(pod, image).await.err().map(UpgradeAnswer::Refused)
                 };
                 // What another pod said is of no use: this one needs a container of its own.
-                memory.upgrade = self.remember((pod.uid.clone(), *version), answer);
+                memory.upgrade = self.remember((pod.uid.clone(), question.clone()), answer);
             }
         }
     }

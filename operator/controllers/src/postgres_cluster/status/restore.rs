@@ -3,7 +3,7 @@
 use pgherd_crds::v1alpha1::postgres_cluster::{RestorePhase, RestoreStatus, UpgradePhase, UpgradeStatus};
 
 use super::{input::StatusInput, recovery::describe_source};
-use crate::clock::Now;
+use crate::{clock::Now, postgres_cluster::effective::LossOrder};
 
 /// `status.restore`, and the last completed one while that shows another.
 pub(super) fn build_restores(input: &StatusInput<'_>) -> (Option<RestoreStatus>, Option<RestoreStatus>) {
@@ -62,5 +62,8 @@ pub(super) fn build_upgrade(input: &StatusInput<'_>) -> Option<UpgradeStatus> {
     let known = input.plan.changes.upgrade.as_ref().or(input.cluster.status.upgrade.as_ref())?.clone();
     let made = input.executed.and_then(|executed| executed.restore_backup.clone());
     let backup = known.backup.clone().or(made.filter(|_| known.phase == UpgradePhase::Completed));
-    Some(UpgradeStatus { backup, kept: input.kept().map(str::to_owned), ..known })
+    let cluster = input.cluster;
+    let asked = cluster.upgrade.as_ref().map(|pending| pending.version).or(cluster.refused_rollback);
+    let requested_generation = asked.map(|version| LossOrder { cluster, version }.requested_generation());
+    Some(UpgradeStatus { backup, kept: input.kept().map(str::to_owned), requested_generation, ..known })
 }

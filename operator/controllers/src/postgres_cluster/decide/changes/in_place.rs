@@ -1,8 +1,11 @@
 //! One procedure for a restore in place and a major upgrade: from a step to the plan, and to the phase in the status. Pure.
 
-use pgherd_core::cluster::{
-    in_place::{InPlacePhase, InPlaceStep},
-    restore::RestoreRequest,
+use pgherd_core::{
+    agent_api::UpgradeQuestion,
+    cluster::{
+        in_place::{InPlacePhase, InPlaceStep},
+        restore::RestoreRequest,
+    },
 };
 
 use super::{Action, ChangeKind, Plan, PlanInput};
@@ -40,7 +43,7 @@ pub enum Question {
     /// A restore from a backup.
     Restore(RestoreRequest),
     /// By the same data in another major version, whose programs are in the image.
-    Upgrade { version: u32, image: String },
+    Upgrade { question: UpgradeQuestion, image: String },
 }
 
 /// Adds the step to the plan; true if nothing else is to be decided in this round. `note` then says why there is no primary.

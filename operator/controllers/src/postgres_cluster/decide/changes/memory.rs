@@ -1,7 +1,7 @@
 //! What planned changes carry from round to round. Losing it costs time.
 
 use pgherd_core::{
-    agent_api::{RestoreAnswer, UpgradeAnswer},
+    agent_api::{RestoreAnswer, UpgradeAnswer, UpgradeQuestion},
     cluster::{register::Term, restore::RestoreRequest},
 };
 
@@ -33,7 +33,7 @@ pub struct ChangesMemory {
     /// What an instance said to a restore in place.
     pub restore: Option<Answered<RestoreRequest, RestoreAnswer>>,
     /// What the primary said to an upgrade to a major version.
-    pub upgrade: Option<Answered<(String, u32), UpgradeAnswer>>,
+    pub upgrade: Option<Answered<(String, UpgradeQuestion), UpgradeAnswer>>,
 }
 
 /// The wait of a switchover until its target has warmed its cache.

@@ -4,7 +4,7 @@
 mod status;
 
 use pgherd_core::{
-    agent_api::UpgradeAnswer,
+    agent_api::{UpgradeAnswer, UpgradeQuestion},
     cluster::{
         changes::Change,
         in_place::{InPlacePhase, InPlaceStep},
@@ -26,6 +26,7 @@ use super::{
 };
 use crate::postgres_cluster::{
     decide::{Stall, voters::decide_voters_anywhere},
+    effective::LossOrder,
     observe::ObservedPod,
     validate::PendingUpgrade,
 };
@@ -56,8 +57,9 @@ pub fn plan_upgrade(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan)
         }
         step => step,
     };
-    plan.changes.upgrade = describe(input, &step).or(held);
-    let question = wanted.map(|pending| Question::Upgrade { version: pending.version, image: pending.image.clone() });
+    plan.changes.upgrade = describe(input, &step, answer).or(held);
+    let question = wanted
+        .map(|pending| Question::Upgrade { question: build_question(input, pending), image: pending.image.clone() });
     let status = plan.changes.upgrade.as_ref();
     // A retry must be checked again, because the user has changed something.
     if status.is_some_and(|upgrade| upgrade.phase == UpgradePhase::Failed) {
@@ -73,10 +75,15 @@ fn lacks_way_back(input: &PlanInput<'_>) -> bool {
     input.cluster.instances >= 3 && (register.pending.is_some() || register.choose_kept().is_none())
 }
 
+fn build_question(input: &PlanInput<'_>, pending: &PendingUpgrade) -> UpgradeQuestion {
+    let order = LossOrder { cluster: input.cluster, version: pending.version };
+    UpgradeQuestion { version: pending.version, accepted_losses: order.find_accepted().map(str::to_owned) }
+}
+
 /// What the primary said. It does not stop for an upgrade whose container has ended since.
 fn find_answer<'a>(input: &PlanInput<'_>, memory: &'a Memory, pending: &PendingUpgrade) -> Option<&'a UpgradeAnswer> {
     let pod = input.observed.holder_pod()?;
-    let answer = memory.changes.upgrade.as_ref()?.to(&(pod.uid.clone(), pending.version), input.now)?;
+    let answer = memory.changes.upgrade.as_ref()?.to(&(pod.uid.clone(), build_question(input, pending)), input.now)?;
     (*answer != UpgradeAnswer::Possible || pod.helper_images.contains(&pending.image)).then_some(answer)
 }
 

@@ -10,7 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput};
-use crate::condition::Status;
+use crate::{condition::Status, postgres_cluster::effective::LossOrder};
 
 /// Only there while a change that the spec asks for was refused, has failed, or waits for another one.
 pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
@@ -28,12 +28,19 @@ pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
         migration.filter(|it| it.failing).map(|it| (Reason::MigrationFailing, &it.message)),
     ];
     let ended = ended.into_iter().flatten().map(|(reason, why)| (reason, why.clone().unwrap_or_default()));
+    let rollback = cluster.refused_rollback.map(|version| LossOrder { cluster, version }.explain_rollback());
+    let ended = rollback.map(|why| (Reason::RollbackRefused, why)).into_iter().chain(ended);
     let turn = &plan.changes.turn;
     let waiting = turn.waiting.iter().filter_map(|change| Some((name_waiting(*change), turn.why_waiting(*change)?)));
     let all: Vec<(Reason, String)> = ended.chain(waiting).collect();
     let ((reason, why), others) = all.split_first()?;
-    let others: String = others.iter().map(|(reason, why)| format!("; {reason}: {why}")).collect();
-    Some(Draft::new(CHANGES_PROCEED, Status::False, *reason, format!("{why}{others}")))
+    let mut message = why.clone();
+    for (reason, why) in others {
+        // A command stands alone on its line, so that it can be copied.
+        let separator = if message.contains('\n') { "\n" } else { "; " };
+        message = format!("{message}{separator}{reason}: {why}");
+    }
+    Some(Draft::new(CHANGES_PROCEED, Status::False, *reason, message))
 }
 
 fn name_waiting(change: Change) -> Reason {

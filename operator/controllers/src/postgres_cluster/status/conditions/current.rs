@@ -62,8 +62,8 @@ pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
 fn name_kept(input: &StatusInput<'_>) -> Option<String> {
     let (kept, from) = (input.kept()?, input.cluster.status.upgrade.as_ref()?.from);
     Some(format!(
-        "{kept} keeps the data of before the upgrade and serves nobody: to have it follow, annotate {}=accept; to go back, and lose what was written since, set \
-         spec.version to {from}",
+        "{kept} keeps the data of before the upgrade and serves nobody: to have it follow, annotate {}=accept; to go back, set \
+         spec.version to {from}, and then accept the loss of what was written since",
         keys::UPGRADE
     ))
 }

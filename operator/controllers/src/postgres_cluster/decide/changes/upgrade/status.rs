@@ -1,9 +1,9 @@
 //! `status.upgrade`, from the step of an upgrade. Pure.
 
-use pgherd_core::cluster::in_place::InPlaceStep;
+use pgherd_core::{agent_api::UpgradeAnswer, cluster::in_place::InPlaceStep};
 use pgherd_crds::v1alpha1::postgres_cluster::{UpgradePhase, UpgradeStatus};
 
-use super::{PlanInput, keys};
+use super::{LossOrder, PlanInput, keys};
 use crate::postgres_cluster::decide::changes::in_place::{StepPhase, describe_step};
 
 const CHECKS_AGAIN: &str = "pgherd checks again after a minute, and shows this result until that check has ended";
@@ -30,6 +30,7 @@ pub(super) fn new_status(
         kept: None,
         message,
         generation: input.cluster.generation,
+        requested_generation: None,
         started_at: started_at.filter(|_| has_begun),
         completed_at: (phase == UpgradePhase::Completed).then(now),
         phase,
@@ -38,7 +39,11 @@ pub(super) fn new_status(
 }
 
 /// For the status; None where nothing new is to be said.
-pub(super) fn describe(input: &PlanInput<'_>, step: &InPlaceStep) -> Option<UpgradeStatus> {
+pub(super) fn describe(
+    input: &PlanInput<'_>,
+    step: &InPlaceStep,
+    answer: Option<&UpgradeAnswer>,
+) -> Option<UpgradeStatus> {
     let present = input.view.register;
     let mark = step.register_after(present).and_then(|next| next.upgrade.as_ref().or(present.upgrade.as_ref()));
     let asked = input.cluster.upgrade.as_ref().map(|pending| pending.version);
@@ -54,10 +59,10 @@ pub(super) fn describe(input: &PlanInput<'_>, step: &InPlaceStep) -> Option<Upgr
             let again = format!("To try again, annotate the PostgresCluster with {}=retry", keys::UPGRADE);
             (UpgradePhase::Failed, Some(format!("{why}; the cluster goes on with the data as it is. {again}")))
         }
-        Some((StepPhase::Stopping, None)) => {
-            let holder = input.observed.holder_pod().and_then(|pod| pod.status());
-            (UpgradePhase::Stopping, holder.and_then(|holder| holder.health.upgrade_losses.clone()))
-        }
+        Some((StepPhase::Refused, _)) if let Some(UpgradeAnswer::Loses(losses)) = answer => (
+            UpgradePhase::Refused,
+            Some(LossOrder { cluster: input.cluster, version: version? }.explain_upgrade(losses)),
+        ),
         // A check can take minutes, so the user may have corrected the cause long before the refusal ends.
         Some((StepPhase::Refused, Some(why))) if matches!(step, InPlaceStep::Refused { .. }) => {
             (UpgradePhase::Refused, Some(format!("{why}. {CHECKS_AGAIN}")))

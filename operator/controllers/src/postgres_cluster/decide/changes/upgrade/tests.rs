@@ -12,6 +12,8 @@ use crate::postgres_cluster::{
     validate::ValidatedCluster,
 };
 
+const TO_17: UpgradeQuestion = UpgradeQuestion { version: 17, accepted_losses: None };
+
 /// A cluster of version 15 whose upgrade to 17 is in `phase`. Its spec has changed since, and asks for `image` or for no upgrade.
 fn cluster(phase: &str, image: Option<&str>) -> ValidatedCluster {
     let mut cluster = validated("{instances: 3, storage: {size: 10Gi}}");
@@ -94,7 +96,7 @@ fn a_replica_that_was_left_out_votes_before_an_upgrade_so_that_it_can_keep_the_w
     seen.pods[1].node = seen.pods[0].node.clone();
     seen.register.as_mut().unwrap().view.register.quorum = voters(&[2], 1);
     let mut memory = Memory::default();
-    let question = (seen.pods[0].uid.clone(), 17);
+    let question = (seen.pods[0].uid.clone(), TO_17);
     memory.changes.upgrade = Some(Answered { question, answer: UpgradeAnswer::Possible, at_ms: 1 });
     let plan = decide(&cluster("Checking", Some("next")), &seen, &mut memory, at(1));
     let Action::Change { register, .. } = plan.action else { panic!("{plan:?}") };
@@ -106,7 +108,8 @@ fn the_primary_does_not_stop_for_a_container_that_has_ended() {
     for (running, phase) in [(vec!["next".to_owned()], "Stopping"), (Vec::new(), "Checking")] {
         let mut seen = settled(at(1), "1", 1);
         seen.pods[0].helper_images = running;
-        let answered = Answered { question: (seen.pods[0].uid.clone(), 17), answer: UpgradeAnswer::Possible, at_ms: 1 };
+        let answered =
+            Answered { question: (seen.pods[0].uid.clone(), TO_17), answer: UpgradeAnswer::Possible, at_ms: 1 };
         let mut memory = Memory::default();
         memory.changes.upgrade = Some(answered);
         assert_eq!(
