@@ -21,6 +21,8 @@ use crate::{
 };
 
 const KEEP_FOR: &str = "2h";
+/// The most rules that `postgresql.pgHba` may have.
+const MAX_RULES: usize = 100;
 const RECOVERY: &str = "spec.bootstrap.recovery";
 /// How often the deletion is tried while the look's status keeps changing.
 const TRIES: usize = 8;
@@ -182,8 +184,10 @@ async fn delete(session: &Session, source: &str, moment: Moment) -> Result<bool>
     Err(Error::Conflict(format!("{} keeps changing. Try again.", moment.name_copy(source))))
 }
 
-/// Makes a copy expire, and keeps it from changing by itself or by mistake.
+/// Makes a copy expire, and keeps it from clients and from changing by itself or by mistake.
 fn build_look(mut copy: Value) -> Value {
+    refuse_clients(&mut copy["spec"]);
+    copy["spec"]["deletionPolicy"] = json!("Delete");
     copy["spec"]["bootstrap"]["recovery"]["keepFor"] = json!(KEEP_FOR);
     let mut parameters = copy.at("spec.postgresql.parameters").as_object().cloned().unwrap_or_default();
     // A vacuum could erase the marks by which an undo finds the rows that the accident has changed.
@@ -204,6 +208,17 @@ fn build_look(mut copy: Value) -> Value {
     }
     copy["spec"]["postgresql"]["parameters"] = Value::Object(parameters);
     copy
+}
+
+/// The copy is not masked, and accepts passwords that its source has withdrawn since. The plugin reaches it from inside its pod.
+fn refuse_clients(spec: &mut Value) {
+    let reject = json!({"database": "all", "user": "all", "address": "all", "method": "reject"});
+    // The source's rules never apply. Without them, the copy would report that it has lost them.
+    let rules = std::iter::once(reject).chain(spec.items("postgresql.pgHba").iter().cloned());
+    spec["postgresql"]["pgHba"] = rules.take(MAX_RULES).collect();
+    if spec.at("networkPolicy.enabled") != false {
+        spec["networkPolicy"] = json!({"clients": []});
+    }
 }
 
 fn is_look_at(cluster: &Value, source: &str) -> bool {
@@ -235,6 +250,38 @@ mod tests {
         copy["spec"]["postgresql"]["parameters"] = json!({"shared_preload_libraries": "vector, pg_cron.so", "Default_Transaction_Read_Only": "off", "work_mem": "8MB"});
         let expected = json!({"shared_preload_libraries": "vector", "default_transaction_read_only": "on", "autovacuum": "off", "work_mem": "8MB"});
         assert_eq!(build_look(copy).at("spec.postgresql.parameters"), &expected);
+    }
+
+    #[test]
+    fn a_look_rejects_every_login_over_the_network_whatever_its_source_admits() {
+        let reject = json!({"database": "all", "user": "all", "address": "all", "method": "reject"});
+        assert_eq!(build_look(copy("0/8")).at("spec.postgresql.pgHba"), &json!([reject]));
+        let (mut open, admit) =
+            (copy("0/8"), json!({"database": "all", "user": "app", "address": "all", "method": "md5"}));
+        open["spec"]["postgresql"]["pgHba"] = json!(vec![&admit; 100]);
+        let look = build_look(open);
+        let rules = look.items("spec.postgresql.pgHba");
+        assert_eq!((&rules[0], &rules[1], rules.len()), (&reject, &admit, 100));
+    }
+
+    #[test]
+    fn a_look_admits_no_client_and_gets_no_policy_that_its_source_has_turned_off() {
+        for (of_source, expected) in [
+            (Value::Null, json!({"clients": []})),
+            (json!({"clients": [{"podSelector": {}}]}), json!({"clients": []})),
+            (json!({"enabled": false}), json!({"enabled": false})),
+        ] {
+            let mut copy = copy("0/8");
+            copy["spec"]["networkPolicy"] = of_source;
+            assert_eq!(build_look(copy).at("spec.networkPolicy"), &expected);
+        }
+    }
+
+    #[test]
+    fn a_look_at_a_lost_cluster_is_deleted_with_its_volume_too() {
+        let mut copy = copy("0/8");
+        copy["spec"]["deletionPolicy"] = json!("Retain");
+        assert_eq!(build_look(copy).text("spec.deletionPolicy"), "Delete");
     }
 
     #[test]
