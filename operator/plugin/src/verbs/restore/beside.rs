@@ -2,6 +2,7 @@
 
 mod inherit;
 mod scratch;
+mod volumes;
 
 use std::time::{Duration, Instant};
 
@@ -86,7 +87,7 @@ fn build_copy(source: &Value, name: &str, goal: Goal) -> Result<Value> {
     }
     let mut spec = inherit::build_spec(source);
     spec["instances"] = json!(1);
-    spec["deletionPolicy"] = json!("Delete");
+    spec["deletionPolicy"] = json!(volumes::decide_policy(source));
     spec["bootstrap"] = json!({"recovery": {"from": from}});
     goal.write_into(&mut spec["bootstrap"]["recovery"]);
     let metadata = json!({"name": name, "namespace": source.at("metadata.namespace")});
@@ -102,6 +103,7 @@ pub(super) async fn run(session: &Session, source: &str, copy: &Value) -> Result
         Err(error) => return Err(error),
     }
     let mut copy = copy.clone();
+    let may_be_only = copy.text("spec.deletionPolicy") == "Retain";
     let is_fresh = wait::limit(session, refuse_old_claims(session, name, "Choose another name with --into")).await?;
     if let Some(spec) = copy["spec"].as_object_mut().filter(|_| !is_fresh) {
         // Volumes that might be somebody else's must not go with the copy.
@@ -114,14 +116,23 @@ pub(super) async fn run(session: &Session, source: &str, copy: &Value) -> Result
     session.note_begun(name, &format!("kubectl pgherd status {name}"));
     let remove = style.command(&format!("kubectl delete pgc {name}"));
     let retry = style.command(&format!("kubectl pgherd restore {source} --into {name} --to latest"));
+    let volumes = ["data"].into_iter().chain(copy["spec"].get("walStorage").map(|_| "wal"));
+    let claims = volumes.map(|volume| format!("{volume}-{name}-0")).collect::<Vec<_>>().join(" ");
+    let discard = style.command(&format!("kubectl delete pvc {claims}"));
+    let discard = if may_be_only && is_fresh { format!("\n  {discard}") } else { String::new() };
     let look = async |copy: &Value| {
         judge(copy, &session.now()).map_err(|why| {
-            Error::Refused(format!("{why}.\n{name} stays, and keeps trying. To begin again, with a time or with latest:\n  {remove}\n  {retry}"))
+            Error::Refused(format!("{why}.\n{name} stays, and keeps trying. To begin again, with a time or with latest:\n  {remove}{discard}\n  {retry}"))
         })
     };
     let copy = wait::follow(session, CLUSTERS, name, look).await?;
     session.say(&format!("Connect: {}", style.command(&format!("kubectl pgherd psql {name}"))))?;
-    session.say(&format!("Remove it{}: {remove}", if is_fresh { " with its volume" } else { "" }))?;
+    if may_be_only {
+        session.say(&format!(
+            "{name} may have data that {source} lacks, so its volume stays even if you delete it. It has no backups until you set spec.backup."
+        ))?;
+    }
+    session.say(&format!("Remove it{}: {remove}", if is_fresh && !may_be_only { " with its volume" } else { "" }))?;
     session.finish(&copy)
 }
 
@@ -199,6 +210,30 @@ mod tests {
             expected
         );
         assert_eq!(name_copy(&"a".repeat(40), now().timestamp(), &now()), "a".repeat(35) + "-0300");
+    }
+
+    #[test]
+    fn a_copy_keeps_its_volumes_unless_its_source_is_known_to_have_the_data() {
+        let policy =
+            |source: &Value| build_copy(source, "copy", Goal::default()).unwrap()["spec"]["deletionPolicy"].clone();
+        let down = "PrimaryAvailable=False PrimaryUnavailable";
+        for (conditions, expected) in [
+            (&[][..], "Delete"),
+            (&["ReplicasReady=False ReplicasNotReady"], "Delete"),
+            (&["PrimaryAvailable=False Hibernated", "Ready=True Hibernated"], "Retain"),
+            (&[down, "Stalled=True DataLost"], "Retain"),
+            (&[down, "FailoverBlocked=True OldData"], "Retain"),
+            (&[down, "Stalled=True WalDestroyed"], "Retain"),
+            (&["DataIntact=False AllInstancesDamaged"], "Retain"),
+            (&["VolumesStay=False ClaimDeleted"], "Retain"),
+            (&["HistoryComplete=False CommitsLost"], "Retain"),
+        ] {
+            let source = conditions.iter().fold(cluster(), |source, condition| set(source, condition, 1, ""));
+            assert_eq!(policy(&source), expected, "{conditions:?}");
+        }
+        let mut going = cluster();
+        going["metadata"]["deletionTimestamp"] = json!("2026-12-18T01:50:00Z");
+        assert_eq!(policy(&going), "Retain");
     }
 
     #[test]
