@@ -114,9 +114,17 @@ impl<K: Keepable> Kept<K> {
     /// The objects of this namespace, by name.
     #[must_use]
     pub fn of_namespace(&self, namespace: &str) -> Vec<Arc<K>> {
+        self.of_namespace_except(namespace, |_, _| false)
+    }
+
+    /// The same without those that `is_left_out` knows by their name and their cluster. They are not parsed.
+    #[must_use]
+    pub fn of_namespace_except(&self, namespace: &str, is_left_out: impl Fn(&str, &str) -> bool) -> Vec<Arc<K>> {
         let Some(all) = &*self.0.borrow() else { return Vec::new() };
         let from_first = all.by_name.range((namespace.to_owned(), String::new())..);
-        from_first.take_while(|(key, _)| key.0 == namespace).filter_map(|(_, (_, entry))| all.read(entry)).collect()
+        let entries = from_first.take_while(|(key, _)| key.0 == namespace);
+        let wanted = entries.filter(|((_, name), (cluster, _))| !is_left_out(name, cluster));
+        wanted.filter_map(|(_, (_, entry))| all.read(entry)).collect()
     }
 
     #[must_use]

@@ -10,11 +10,11 @@ use pgherd_crds::{
     PostgresClusterStatus, Reason,
     v1alpha1::{
         conditions::{
-            ARCHIVING, BACKUP_HEALTHY, BACKUPS_KEPT, CERTIFICATES_CURRENT, CLEANUP_PROCEEDS, CPU_SUFFICIENT,
-            DATA_INTACT, FAILOVER_BLOCKED, INSTANCES_CURRENT, LOCKS_GRANTED, MEMORY_SUFFICIENT, POOLER_AVAILABLE,
-            POOLER_SECURE, POOLS_HAVE_ROOM, PRIMARY_AVAILABLE, READY, RECOVERY_SKIPPED, REPLICAS_READY,
-            RESTORED_ON_CREATE, SCHEDULES_HEALTHY, SCRIPTS_CURRENT, SPEC_FOLLOWED, STALLED, STANDBY, VOLUMES_HAVE_ROOM,
-            VOLUMES_STAY, VOTERS_GENUINE,
+            ARCHIVING, BACKUP_HEALTHY, BACKUPS_KEPT, CERTIFICATES_CURRENT, CHANGES_PROCEED, CLEANUP_PROCEEDS,
+            CLIENTS_CHOSEN, CPU_SUFFICIENT, DATA_INTACT, FAILOVER_BLOCKED, INSTANCES_CURRENT, LOCKS_GRANTED,
+            MEMORY_SUFFICIENT, POOLER_AVAILABLE, POOLER_SECURE, POOLS_HAVE_ROOM, PRIMARY_AVAILABLE, READY,
+            RECOVERY_SKIPPED, REPLICAS_READY, RESTORED_ON_CREATE, SCHEDULES_HEALTHY, SCRIPTS_CURRENT, SPEC_FOLLOWED,
+            STALLED, STANDBY, VOLUMES_HAVE_ROOM, VOLUMES_STAY, VOTERS_GENUINE,
         },
         postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
@@ -24,7 +24,7 @@ use pgherd_crds::{
 use crate::condition::Status;
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 21] = [
+const WARNINGS: [(&str, &str, &[Reason]); 23] = [
     (VOTERS_GENUINE, "Observe", &[Reason::ForeignVoter]),
     (
         STANDBY,
@@ -53,7 +53,9 @@ const WARNINGS: [(&str, &str, &[Reason]); 21] = [
             Reason::AlterSystem,
         ],
     ),
-    (SPEC_FOLLOWED, "Apply", &[Reason::SizeTooSmall, Reason::LoadBalancerKept]),
+    (CHANGES_PROCEED, "Apply", &[Reason::RollbackRefused]),
+    (SPEC_FOLLOWED, "Apply", &[Reason::SizeTooSmall, Reason::LoadBalancerKept, Reason::PoolModeRefused]),
+    (CLIENTS_CHOSEN, "Observe", &[Reason::NoClientAdmitted, Reason::OpenDespitePolicy]),
     (
         CERTIFICATES_CURRENT,
         "Apply",

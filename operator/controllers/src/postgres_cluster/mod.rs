@@ -1,5 +1,6 @@
 //! The controller of `PostgresCluster`: validate -> observe -> decide -> execute -> build -> apply -> chores -> status.
 
+pub mod allowance;
 pub mod apply;
 pub mod build;
 mod chores;

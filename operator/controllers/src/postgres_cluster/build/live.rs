@@ -1,6 +1,9 @@
 //! Fits the objects that follow from the spec to what exists already. Pure.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use k8s_openapi::api::{apps::v1::StatefulSet, core::v1::Service};
 use pgherd_core::agent_api::{ParameterRecord, PoolerTarget};
@@ -15,7 +18,11 @@ use super::{
 use crate::{
     kubernetes::pins::Pins,
     pod::ids::{keep_ids, leave_ids_out},
-    postgres_cluster::observe::network::Neighbours,
+    postgres_cluster::{
+        allowance::{Allowance, ModeVerdict, decide_allowance, decide_mode},
+        observe::{Observed, network::Neighbours},
+        validate::{ValidatedCluster, ValidatedPooler},
+    },
 };
 
 /// What exists already, as far as it changes the objects. The default is a cluster of which nothing exists.
@@ -37,11 +44,34 @@ pub struct Live<'a> {
     pub neighbours: Neighbours,
     /// What each Deployment of poolers has made of the user's parameters.
     pub pooler_parameters: BTreeMap<PoolerTarget, &'a ParameterRecord>,
+    /// What the cluster may leave open. It is recorded on the objects.
+    pub allowance: Option<Allowance>,
+    /// The poolers that run in mode `Session`, although the spec asks for `Transaction`.
+    pub held_poolers: BTreeSet<PoolerTarget>,
+}
+
+impl Live<'_> {
+    /// With only the fields that decide who may connect.
+    #[must_use]
+    pub fn with_allowance(cluster: &ValidatedCluster, observed: &Observed) -> Self {
+        let is_held = |pooler: &&ValidatedPooler| decide_mode(cluster, pooler, observed) != ModeVerdict::Followed;
+        Self {
+            neighbours: observed.allowance.neighbours.clone(),
+            allowance: Some(decide_allowance(cluster, &observed.allowance)),
+            held_poolers: cluster.poolers.iter().filter(is_held).map(|pooler| pooler.target).collect(),
+            ..Self::default()
+        }
+    }
 }
 
 pub(super) fn fit_to_live(resources: &mut Resources, input: &BuildInput<'_>) {
     let live = &input.live;
     keep_claim_templates(&mut resources.stateful_set, live.stateful_set);
+    if let Some(allowance) = &live.allowance {
+        let of_policy = resources.network_policy.as_mut().map(|policy| &mut policy.metadata);
+        let holders = [&mut resources.config_map.metadata, &mut resources.stateful_set.metadata];
+        holders.into_iter().chain(of_policy).for_each(|metadata| allowance.write(metadata));
+    }
     let of_template = input.live_pod.and_then(|pod| pod.service_account_name.as_ref());
     let accounts = live.accounts.iter().copied().chain(of_template).chain(&input.cluster.pods.account);
     bind_accounts(&mut resources.role_binding, accounts);

@@ -26,7 +26,10 @@ use k8s_openapi::{
     apimachinery::pkg::apis::meta::v1::LabelSelector,
 };
 use kube::api::ObjectMeta;
-use pgherd_crds::names::{MANAGER, keys};
+use pgherd_crds::{
+    names::{MANAGER, keys},
+    v1alpha1::postgres_cluster::PoolMode,
+};
 
 pub use self::live::Live;
 use self::{
@@ -89,7 +92,11 @@ pub enum BuildError {
 /// Builds everything.
 pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> {
     let cluster = input.cluster;
-    let build_pooler = |pooler: &ValidatedPooler| build_pooler(cluster, pooler, input.pgherd_image, input.pooler_image);
+    let build_pooler = |pooler: &ValidatedPooler| {
+        let mode = if input.live.held_poolers.contains(&pooler.target) { PoolMode::Session } else { pooler.mode };
+        build_pooler(cluster, &ValidatedPooler { mode, ..pooler.clone() }, input.pgherd_image, input.pooler_image)
+    };
+    let ingress = input.live.allowance.as_ref().map(|allowance| allowance.ingress).unwrap_or_default();
     let mut resources = Resources {
         account: rbac::build_account(cluster),
         role: rbac::build_role(cluster),
@@ -97,7 +104,12 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         config_map: config_map::build_config_map(cluster, input.replicas)?,
         services: services::build_services(cluster),
         budgets: pdb::build_budgets(cluster, input.protect_primary, input.live.awaits_drain),
-        network_policy: network_policy::build_network_policy(cluster, input.operator_namespace, &input.live.neighbours),
+        network_policy: network_policy::build_network_policy(
+            cluster,
+            input.operator_namespace,
+            &input.live.neighbours,
+            ingress,
+        ),
         poolers: cluster.poolers.iter().map(build_pooler).collect::<Result<_, _>>()?,
         stateful_set: stateful_set::build_stateful_set(input)?,
     };

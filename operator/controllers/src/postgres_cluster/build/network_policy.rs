@@ -1,10 +1,9 @@
 //! The NetworkPolicy, which says who may reach the instances and the poolers. Egress is left alone, because the object store can be
 //! anywhere. The exception is a copy that expires, which must not reach the servers of its source's foreign tables.
 
+pub mod others;
 #[cfg(test)]
 mod tests;
-
-use std::collections::BTreeMap;
 
 use k8s_openapi::{
     api::networking::v1::{
@@ -16,16 +15,13 @@ use k8s_openapi::{
         util::intstr::IntOrString,
     },
 };
-use kube::core::{Selector, SelectorExt};
 use pgherd_core::agent_api::{AGENT_PORT, METRICS_PORT, PROBE_PORT, PoolerTarget};
 use pgherd_crds::names::{self, BACKUP_APP, keys};
 
-use super::{
-    APP_NAME, labels, metadata,
-    pooler::{pooler_app, pooler_labels},
-    services::{POSTGRES_PORT, POSTGRES_PORT_NAME},
-};
+use self::others::{has_own_policy, is_egress_restricted, is_ingress_restricted};
+use super::{APP_NAME, metadata, pooler::pooler_app, services::POSTGRES_PORT};
 use crate::postgres_cluster::{
+    allowance::Ingress,
     observe::network::Neighbours,
     validate::{Admitted, ValidatedCluster, ValidatedNetworkPolicy},
 };
@@ -36,14 +32,17 @@ const MESH_PORT: u16 = 15_008;
 const INGRESS: &str = "Ingress";
 const EGRESS: &str = "Egress";
 
-/// None if the user has turned the policy off.
+/// None if the user has turned the policy off. `unnamed` applies to the ports whose clients the spec does not name.
 #[must_use]
 pub fn build_network_policy(
     cluster: &ValidatedCluster,
     operator_namespace: &str,
     neighbours: &Neighbours,
+    unnamed: Ingress,
 ) -> Option<NetworkPolicy> {
-    let settings = cluster.network_policy.as_ref()?;
+    let written = cluster.network_policy.as_ref()?;
+    let is_left = unnamed == Ingress::LeftToPolicies && is_ingress_restricted(cluster, neighbours);
+    let settings = &if is_left { leave_to_policies(written) } else { written.clone() };
     let ingress = build_ingress(cluster, settings, operator_namespace, neighbours);
     // A pooler whose clients the user's own policy chooses must not be opened to everybody.
     let is_covered = |target: &PoolerTarget| {
@@ -122,40 +121,13 @@ fn list_peers(rules: &[NetworkPolicyIngressRule]) -> Vec<NetworkPolicyPeer> {
     peers
 }
 
-/// Whether another policy restricts the egress of a pod that the cluster has or will have.
-fn is_egress_restricted(cluster: &ValidatedCluster, neighbours: &Neighbours) -> bool {
-    let of_poolers = cluster.poolers.iter().map(|pooler| pooler_labels(&cluster.name, pooler.target));
-    let of_new_pods = of_poolers.chain([labels(&cluster.name)]).map(|own| with_inherited(cluster, own));
-    let mut pods = of_new_pods.chain(neighbours.pod_labels.iter().cloned());
-    pods.any(|pod| neighbours.policies.iter().any(|policy| restricts(policy, EGRESS, &pod)))
-}
-
-/// Whether another policy admits clients to this pooler.
-fn has_own_policy(cluster: &ValidatedCluster, target: PoolerTarget, neighbours: &Neighbours) -> bool {
-    let pod = with_inherited(cluster, pooler_labels(&cluster.name, target));
-    let policies = neighbours.policies.iter().filter(|policy| restricts(policy, INGRESS, &pod));
-    let mut rules = policies.flat_map(|policy| policy.ingress.iter().flatten());
-    rules.any(|rule| rule.ports.as_ref().is_none_or(|ports| ports.is_empty() || ports.iter().any(includes_postgres)))
-}
-
-fn includes_postgres(ports: &NetworkPolicyPort) -> bool {
-    match &ports.port {
-        _ if ports.protocol.as_ref().is_some_and(|protocol| protocol != "TCP") => false,
-        None => true,
-        Some(IntOrString::String(name)) => name == POSTGRES_PORT_NAME,
-        Some(IntOrString::Int(first)) => (*first..=ports.end_port.unwrap_or(*first)).contains(&POSTGRES_PORT.into()),
-    }
-}
-
-fn with_inherited(cluster: &ValidatedCluster, own: BTreeMap<String, String>) -> BTreeMap<String, String> {
-    cluster.pods.labels.clone().into_iter().chain(own).collect()
-}
-
-/// A selector that can't be read is taken to select the pod.
-fn restricts(policy: &NetworkPolicySpec, direction: &str, pod_labels: &BTreeMap<String, String>) -> bool {
-    let selector = Selector::try_from(policy.pod_selector.clone().unwrap_or_default()).ok();
-    policy.policy_types.iter().flatten().any(|type_| type_ == direction)
-        && selector.is_none_or(|selector| selector.matches(pod_labels))
+/// A port whose clients the spec does not name is left to the other policies.
+fn leave_to_policies(settings: &ValidatedNetworkPolicy) -> ValidatedNetworkPolicy {
+    let narrow = |admitted: &Admitted| match admitted {
+        Admitted::Everybody => Admitted::Only(Vec::new()),
+        named @ Admitted::Only(_) => named.clone(),
+    };
+    ValidatedNetworkPolicy { clients: narrow(&settings.clients), metrics_clients: narrow(&settings.metrics_clients) }
 }
 
 /// A NetworkPolicy can only allow, so this allows every port but PostgreSQL's, and that one within the cluster.

@@ -14,11 +14,11 @@ use crate::{
 /// Each list is filled only for a cluster that needs it, because a namespace can have thousands of objects.
 #[derive(Clone, Debug, Default)]
 pub struct Neighbours {
-    /// For a cluster that names its clients: the clusters that migrate its databases.
+    /// For a cluster that may not admit everybody: the clusters that migrate its databases.
     pub migration_targets: Vec<String>,
-    /// For a copy that expires, and for a cluster with a pooler: all NetworkPolicies but its own.
+    /// The NetworkPolicies that are not pgherd's.
     pub policies: Vec<NetworkPolicySpec>,
-    /// For a copy that expires: the labels of each of its pods, by which those policies may select it.
+    /// If there are such policies: the labels of each of its pods, by which they may select it.
     pub pod_labels: Vec<BTreeMap<String, String>>,
 }
 
@@ -26,18 +26,20 @@ pub struct Neighbours {
 #[must_use]
 pub fn observe_neighbours(stores: &Stores, cluster: &ValidatedCluster) -> Neighbours {
     let (namespace, name) = (&cluster.namespace, &cluster.name);
-    let mut neighbours = Neighbours::default();
-    if cluster.network_policy.as_ref().is_some_and(|policy| policy.clients != Admitted::Everybody) {
+    // The policy of a cluster selects only that cluster's pods.
+    let others =
+        stores.network_policies.of_namespace_except(namespace, |policy, of| policy == names::network_policy(of));
+    let mut neighbours = Neighbours {
+        policies: others.iter().filter_map(|policy| policy.spec.clone()).collect(),
+        ..Neighbours::default()
+    };
+    let has_others = !neighbours.policies.is_empty();
+    if cluster.network_policy.as_ref().is_some_and(|policy| has_others || policy.clients != Admitted::Everybody) {
         let clusters = stores.clusters.of_namespace(namespace);
         let targets = clusters.iter().filter(|other| find_migration_source(other) == Some(name));
         neighbours.migration_targets = targets.map(|target| target.name_any()).collect();
     }
-    if cluster.expires || !cluster.poolers.is_empty() {
-        let policies = stores.network_policies.of_namespace(namespace);
-        let others = policies.iter().filter(|policy| policy.name_any() != names::network_policy(name));
-        neighbours.policies = others.filter_map(|policy| policy.spec.clone()).collect();
-    }
-    if cluster.expires {
+    if has_others {
         neighbours.pod_labels =
             stores.pods.of_cluster(namespace, name).iter().map(|pod| pod.labels().clone()).collect();
     }

@@ -30,7 +30,7 @@ use crate::{
         guard::Guard,
         idle::Idle,
         memory::ClusterMemory,
-        observe::{Observed, network::observe_neighbours, observe},
+        observe::{Observed, observe},
         problem::ApplyProblem,
         status::{
             StatusInput, StatusWriter, build_outage_status, build_stalled_status, build_status, build_waiting_status,
@@ -210,13 +210,13 @@ impl Round<'_> {
                 awaits_drain: observed.draining.as_ref().is_some_and(|draining| {
                     observed.pods.iter().filter_map(|pod| pod.node.as_ref()).all(|node| !draining.contains(node))
                 }),
-                neighbours: observe_neighbours(&context.stores, cluster),
                 pooler_parameters: observed.poolers.iter().map(|(target, seen)| (*target, &seen.parameters)).collect(),
                 are_ids_assigned: are_assigned(
                     context.settings.assigned_ids,
                     stateful_set,
                     cluster.status.system_id.is_some(),
                 ),
+                ..Live::with_allowance(cluster, observed)
             },
         })
     }

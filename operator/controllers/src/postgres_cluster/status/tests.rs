@@ -1,5 +1,6 @@
 //! Statuses over rounds made by hand.
 
+mod allowance;
 mod archiving;
 mod certificates;
 mod empty_start;

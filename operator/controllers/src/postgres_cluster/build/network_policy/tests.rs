@@ -1,9 +1,13 @@
 //! Whom the policy admits, and when it has rules for egress.
 
+use kube::core::{Selector, SelectorExt};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::postgres_cluster::test_support::validated;
+use crate::postgres_cluster::{
+    build::{labels, pooler::pooler_labels},
+    test_support::validated,
+};
 
 const WEB: &str = "[{podSelector: {matchLabels: {app: web}}}]";
 
@@ -12,7 +16,7 @@ fn cluster(fields: &str) -> ValidatedCluster {
 }
 
 fn build(cluster: &ValidatedCluster, neighbours: &Neighbours) -> NetworkPolicySpec {
-    build_network_policy(cluster, "pgherd-system", neighbours).unwrap().spec.unwrap()
+    build_network_policy(cluster, "pgherd-system", neighbours, Ingress::Open).unwrap().spec.unwrap()
 }
 
 /// The ports that a pod with this label reaches from the cluster's namespace, by the rules of Kubernetes.
@@ -85,7 +89,7 @@ fn a_pooler_whose_clients_another_policy_chooses_is_not_opened_to_everybody() {
 #[test]
 fn a_policy_that_is_turned_off_is_not_built() {
     let cluster = cluster("networkPolicy: {enabled: false}");
-    assert_eq!(build_network_policy(&cluster, "pgherd-system", &Neighbours::default()), None);
+    assert_eq!(build_network_policy(&cluster, "pgherd-system", &Neighbours::default(), Ingress::Open), None);
 }
 
 #[test]

@@ -3,8 +3,9 @@
 use pgherd_core::agent_api::{ParameterFault, PoolName, lets_clients_change_roles};
 use pgherd_crds::{
     Reason,
+    names::keys,
     v1alpha1::{
-        conditions::{POOLER_AVAILABLE, POOLER_SECURE, POOLS_HAVE_ROOM, READY},
+        conditions::{POOLER_AVAILABLE, POOLER_SECURE, POOLS_HAVE_ROOM, READY, SPEC_FOLLOWED},
         postgres_cluster::PoolMode,
     },
 };
@@ -12,7 +13,11 @@ use pgherd_crds::{
 use super::{Draft, StatusInput, Why, name_some};
 use crate::{
     condition::Status,
-    postgres_cluster::{build::pooler::pooler_name, validate::ValidatedPooler},
+    postgres_cluster::{
+        allowance::{ModeVerdict, POOLER_FLAW, decide_mode},
+        build::pooler::pooler_name,
+        validate::ValidatedPooler,
+    },
 };
 
 /// None where no pooler is to run. Unknown until the first pod of each is ready, or Kubernetes has given up on that.
@@ -81,7 +86,10 @@ pub(super) fn pools_have_room(input: &StatusInput<'_>, is_blocked: bool) -> Opti
 
 /// A hint, which has no part in `Ready` or in `attention`. It is there while a pod runs such a version.
 pub(super) fn pooler_secure(input: &StatusInput<'_>) -> Option<Draft> {
-    let pooled = input.cluster.poolers.iter().filter(|pooler| pooler.mode == PoolMode::Transaction);
+    let pooled = input.cluster.poolers.iter().filter(|pooler| {
+        pooler.mode == PoolMode::Transaction
+            && decide_mode(input.cluster, pooler, input.observed) == ModeVerdict::Followed
+    });
     let flawed = pooled.filter_map(|pooler| {
         let versions = &input.observed.poolers.get(&pooler.target)?.versions;
         let version = versions.iter().find(|version| lets_clients_change_roles(version))?;
@@ -90,11 +98,39 @@ pub(super) fn pooler_secure(input: &StatusInput<'_>) -> Option<Draft> {
     let flawed = flawed.collect::<Vec<_>>().join(", and ");
     (!flawed.is_empty()).then(|| {
         let message = format!(
-            "{flawed}. There a client can run SQL as another role (CVE-2026-145683). Set its image to one with PgBouncer 1.26.2 or \
+            "{flawed}. There a client can run SQL as another role ({POOLER_FLAW}). Set its image to one with PgBouncer 1.26.2 or \
              later, or use the mode Session for clients that you don't trust"
         );
         Draft::new(POOLER_SECURE, Status::False, Reason::PoolerVulnerable, message)
     })
+}
+
+/// A part of the condition `SpecFollowed`.
+pub(super) fn find_refused_mode(input: &StatusInput<'_>) -> Option<Draft> {
+    let cluster = input.cluster;
+    let describe = |pooler: &ValidatedPooler| {
+        let serves = input.observed.poolers.get(&pooler.target).is_some_and(|seen| seen.serves);
+        let cause = match decide_mode(cluster, pooler, input.observed) {
+            ModeVerdict::Refused(version) => format!("PgBouncer {version} would let"),
+            ModeVerdict::AwaitsVersion if serves && cluster.instances > 0 && pooler.instances > 0 => {
+                "PgBouncer has not told its version, and may let".to_owned()
+            }
+            ModeVerdict::AwaitsVersion | ModeVerdict::Followed => return None,
+        };
+        let field = pooler.field();
+        Some(format!(
+            "{field} runs in mode Session, because in mode Transaction {cause} a client run SQL as another role ({POOLER_FLAW}). Set \
+             {field}.image to one with PgBouncer 1.26.2 or later, or set its mode to Session. "
+        ))
+    };
+    let refused: String = cluster.poolers.iter().filter_map(describe).collect();
+    let message = format!(
+        "{refused}If all roles trust each other, accept the flaw: kubectl annotate pgc {} -n {} --overwrite {}={POOLER_FLAW}",
+        cluster.name,
+        cluster.namespace,
+        keys::ACCEPT_POOLER_FLAW
+    );
+    (!refused.is_empty()).then(|| Draft::new(SPEC_FOLLOWED, Status::False, Reason::PoolModeRefused, message))
 }
 
 /// PgBouncer's pods are ready also while every login fails. The primary's agent tries the lookup that each login needs.

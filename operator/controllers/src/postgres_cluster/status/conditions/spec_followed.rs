@@ -3,13 +3,14 @@
 use pgherd_core::{agent_api::Feature, postgres::hba::list_changed_rules};
 use pgherd_crds::{Reason, v1alpha1::conditions::SPEC_FOLLOWED};
 
-use super::{Draft, StatusInput, name_some, of_problems, replicas::find_ignored_limit};
+use super::{Draft, StatusInput, name_some, of_problems, pooler::find_refused_mode, replicas::find_ignored_limit};
 use crate::condition::Status;
 
 /// Only there while it is False. The first finding gives the reason, and the message has all of them.
 pub(super) fn spec_followed(input: &StatusInput<'_>) -> Option<Draft> {
     let findings = [
         of_problems(SPEC_FOLLOWED, &input.applied.warnings),
+        find_refused_mode(input),
         find_changing_rules(input),
         find_ignored_limit(input),
         of_problems(SPEC_FOLLOWED, &input.cluster.list_warnings()),
