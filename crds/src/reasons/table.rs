@@ -180,6 +180,9 @@ reasons! {
         "standby.md#an-old-manifest-over-the-volumes";
     TakenOver => NeedsYou, "the volumes are those of a retired cluster, and its standby was promoted",
         "delete this PostgresCluster, and apply it with `target.standby` as a standby of the other side", "standby.md#an-old-manifest-over-the-volumes";
+    TokenUnchecked => NeedsYou, "the volumes are those of a retired cluster, and its archive can't tell whether its standby was promoted",
+        "repair the object store. Or make sure that no standby was promoted, and set the annotation `pgherd.dev/retirement` as the message says",
+        "standby.md#an-old-manifest-over-the-volumes";
     RetirementUndone => NeedsYou, "a retired cluster serves again, and its standby may take writes too",
         "make sure that no standby was promoted, and then set the annotation `pgherd.dev/retirement` as the message says",
         "standby.md#an-old-manifest-over-the-volumes";

@@ -1,5 +1,6 @@
-//! Whether the volumes of a retired cluster may serve again (I17). They may not if its token is known to be used. Nothing can prove that
-//! a token is unused, because a standby may be unable to say so. So in every other case the cluster starts, and its status warns.
+//! Whether the volumes of a retired cluster may serve again (I17). They may not if its token is known to be used, or while its
+//! archive can't be asked. Nothing can prove that a token is unused, because a standby may be unable to say so. So in every other case
+//! the cluster starts, and its status warns.
 
 use pgherd_core::agent_api::TokenFate;
 use pgherd_crds::{Reason, names::keys};
@@ -57,6 +58,12 @@ pub fn list_fates(observed: &Observed) -> impl Iterator<Item = &TokenFate> {
     observed.pods.iter().filter_map(|pod| pod.status()?.token_fate.as_ref())
 }
 
+/// Why the archive has answered none of the agents that have asked it.
+fn find_doubt(observed: &Observed) -> Option<&String> {
+    let reasons = list_fates(observed).map(|fate| if let TokenFate::Unknown(why) = fate { Some(why) } else { None });
+    reasons.collect::<Option<Vec<_>>>()?.pop()
+}
+
 /// True if no primary may be chosen. A primary that serves already is never stopped here, because clients may depend on it by now.
 pub(super) fn plan_staying_down(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let Some(revival) = Revival::of(input.cluster, input.observed).filter(|it| !it.has_begun) else { return false };
@@ -71,6 +78,16 @@ pub(super) fn plan_staying_down(input: &PlanInput<'_>, plan: &mut Plan) -> bool 
         }
         None if list_fates(input.observed).next().is_none() => {
             plan.note = Some("the cluster on these volumes was retired; waiting until an instance has asked the archive whether a standby was promoted".to_owned());
+        }
+        None if !revival.is_accepted()
+            && let Some(why) = find_doubt(input.observed) =>
+        {
+            let message = format!(
+                "the cluster on these volumes was retired, and its archive can't tell whether a standby was promoted: {why}. It starts \
+                 once the archive answers. If you are sure that no standby was promoted, annotate {}",
+                revival.name_annotation()
+            );
+            plan.stalled = Some(Stall::new(Reason::TokenUnchecked, message));
         }
         Some(_) | None => return false,
     }

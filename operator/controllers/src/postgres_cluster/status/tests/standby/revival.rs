@@ -39,8 +39,9 @@ fn applied_again(used_by: Option<&str>, annotation: &str) -> ValidatedCluster {
 }
 
 #[test]
-fn retired_volumes_get_no_primary_if_their_token_is_known_to_be_used() {
+fn retired_volumes_get_no_primary_if_their_token_is_used_or_cannot_be_checked() {
     let (used, taken_over) = (Some(TokenFate::UsedBy(NORTH.into())), Some(Reason::TakenOver));
+    let unknown = Some(TokenFate::Unknown("the store is down".into()));
     for (used_by, fate, annotation, starts, stall) in [
         (None, None, "", false, None),
         (None, used.clone(), "", false, taken_over),
@@ -49,7 +50,8 @@ fn retired_volumes_get_no_primary_if_their_token_is_known_to_be_used() {
         (None, used.clone(), "override-1-28", false, taken_over),
         (None, used, "override-1-1000028", true, None),
         (None, Some(TokenFate::Withdrawn), "", true, None),
-        (None, Some(TokenFate::Unknown("the store is down".into())), "", true, None),
+        (None, unknown.clone(), "", false, Some(Reason::TokenUnchecked)),
+        (None, unknown, "dismiss-1-1000028", true, None),
     ] {
         let pods = (0..3)
             .map(|ordinal| pod(ordinal, None, Some(InstanceStatus { token_fate: fate.clone(), ..replica(ordinal) })));
