@@ -6,7 +6,7 @@ use pgherd_crds::{
     PostgresCluster,
     names::keys,
     v1alpha1::{
-        postgres_cluster::{BackupConfig, RestoreOnCreate},
+        postgres_cluster::{BackupConfig, RestoreOnCreate, Script, ScriptRun},
         shared::ObjectStore,
     },
 };
@@ -20,7 +20,14 @@ pub enum EmptyStart {
     /// The user wants it empty, whatever the store has.
     Ordered,
     /// It starts empty only if the store is proven to have no backup under its name.
-    Guarded(Box<BackupConfig>),
+    Guarded(Box<GuardedSpec>),
+}
+
+/// The fields of the spec that a restore of the found backups has to change.
+#[derive(Clone, Debug, PartialEq)]
+pub struct GuardedSpec {
+    backup: BackupConfig,
+    scripts: Vec<Script>,
 }
 
 pub(super) fn validate_empty_start(cluster: &PostgresCluster) -> EmptyStart {
@@ -34,14 +41,18 @@ pub(super) fn validate_empty_start(cluster: &PostgresCluster) -> EmptyStart {
         Some(RestoreOnCreate::Never) => EmptyStart::Ordered,
         None if is_ordered => EmptyStart::Ordered,
         None if recovers || spec.migration.is_some() => EmptyStart::Unguarded,
-        None => EmptyStart::Guarded(Box::new(backup.clone())),
+        None => EmptyStart::Guarded(Box::new(GuardedSpec {
+            backup: backup.clone(),
+            scripts: spec.scripts.clone().unwrap_or_default(),
+        })),
     }
 }
 
 /// The merge patch that makes the cluster restore these backups. The restored cluster must not write into their folder, so it gets
-/// another prefix.
+/// another prefix. It replaces the lost database, so the scripts that mask copies must not run in it.
 #[must_use]
-pub fn build_restore_patch(backup: &BackupConfig, name: &str, namespace: &str, found: &FoundBackups) -> Value {
+pub fn build_restore_patch(guarded: &GuardedSpec, name: &str, namespace: &str, found: &FoundBackups) -> Value {
+    let GuardedSpec { backup, scripts } = guarded;
     let prefix_of = |store: &ObjectStore| store.prefix.as_deref().unwrap_or(namespace).trim_end_matches('/').to_owned();
     let moved = |store: &ObjectStore| json!({"objectStore": {"prefix": format!("{}-restored", prefix_of(store))}});
     let source = ObjectStore { prefix: Some(prefix_of(&backup.object_store)), ..backup.object_store.clone() };
@@ -56,6 +67,10 @@ pub fn build_restore_patch(backup: &BackupConfig, name: &str, namespace: &str, f
     }
     if let Some(version) = found.other_version {
         spec["version"] = json!(version);
+    }
+    let unmasking: Vec<&Script> = scripts.iter().filter(|script| script.run != Some(ScriptRun::EachCopy)).collect();
+    if unmasking.len() < scripts.len() {
+        spec["scripts"] = json!(Some(unmasking).filter(|scripts| !scripts.is_empty()));
     }
     json!({"spec": spec})
 }

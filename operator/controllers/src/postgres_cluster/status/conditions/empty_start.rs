@@ -9,7 +9,7 @@ use crate::postgres_cluster::validate::{EmptyStart, ValidatedCluster, build_rest
 /// What the first holder has found, from its first look at the object store on.
 pub(super) fn find_refusal(input: &StatusInput<'_>) -> Option<Why> {
     let ValidatedCluster { name, namespace, uid, empty_start, .. } = input.cluster;
-    let EmptyStart::Guarded(backup) = empty_start else { return None };
+    let EmptyStart::Guarded(guarded) = empty_start else { return None };
     let refusal = find_reported(input)?;
     let order = format!("kubectl annotate pgc {name} -n {namespace} --overwrite {}={uid}", keys::START_EMPTY);
     Some(match refusal {
@@ -18,7 +18,7 @@ pub(super) fn find_refusal(input: &StatusInput<'_>) -> Option<Why> {
             why(Reason::WaitingForStore, message)
         }
         EmptyStartRefusal::BackupsFound(found) => {
-            let patch = build_restore_patch(backup, name, namespace, found);
+            let patch = build_restore_patch(guarded, name, namespace, found);
             let message = format!(
                 "{found}, so the cluster does not start empty. To restore them, run:\n\
                  kubectl patch pgc {name} -n {namespace} --type=merge -p '{patch}'\n\

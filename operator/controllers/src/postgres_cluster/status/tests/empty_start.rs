@@ -64,6 +64,21 @@ fn the_printed_restore_reads_the_old_prefix_and_writes_to_a_new_one() {
 }
 
 #[test]
+fn the_printed_restore_does_not_mask_the_lost_database() {
+    let script = |name, run| format!("{{name: {name}, run: {run}, configMapKeyRef: {{name: sql, key: a}}}}");
+    for (second, expected) in [("EachCopy", json!(["seed"])), ("OnChange", Value::Null)] {
+        let mut round = found();
+        round.cluster =
+            validated(&with_store("", &format!("scripts: [{}, {}]", script("seed", "Once"), script("mask", second))));
+        let status = round.next();
+        let patch: Value =
+            serde_json::from_str(condition(&status, "Stalled").message.split('\'').rev().nth(1).unwrap()).unwrap();
+        let names = patch["spec"]["scripts"].as_array().map(|all| Vec::from_iter(all.iter().map(|it| &it["name"])));
+        assert_eq!(json!(names), expected);
+    }
+}
+
+#[test]
 fn a_throwaway_cluster_and_the_target_of_a_migration_need_no_order() {
     for spec in [
         with_store("restoreOnCreate: Never", ""),
