@@ -9,6 +9,8 @@ use crate::{
 /// An earlier agent writes a whole list as one name, and early releases of PostgreSQL 15 reject a file with a longer one.
 const MAX_LIST_BYTES: usize = 250;
 
+const FIELDS: [(Field, &str); 2] = [(Field::Database, "database"), (Field::User, "user")];
+
 /// A pg_hba.conf entry that is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("postgresql.pgHba[{index}].{field}: {why}; {fix}")]
@@ -36,6 +38,18 @@ pub fn validate_hba(entries: &[HbaEntry]) -> Result<(), Vec<HbaError>> {
         for (field, name) in [("database", &entry.database), ("user", &entry.user)] {
             if let Some(why) = why_no_name(name) {
                 refuse(field, why, "write all, or the name as it is in PostgreSQL, without quotes");
+            }
+        }
+        // Such a rule would match nobody, and a later rule would admit those whom it should keep out.
+        if ["reject", "cert"].contains(&entry.method.as_str()) {
+            for (field, word) in FIELDS {
+                if let Some((name, form)) = list_plain(entry, field).find_map(|name| Some((name, name_form(name)?))) {
+                    refuse(
+                        word,
+                        format!("{name} would count as a name, and not as {form}"),
+                        "list the names, or name a group as +NAME",
+                    );
+                }
             }
         }
         if entry.database == "replication" {
@@ -87,19 +101,33 @@ pub fn is_cidr(text: &str) -> bool {
     length <= if address.is_ipv4() { 32 } else { 128 }
 }
 
+fn list_plain(entry: &HbaEntry, field: Field) -> impl Iterator<Item = &str> {
+    Names::of(entry, field)
+        .parts
+        .into_iter()
+        .filter_map(|name| if let Name::Plain(name) = name { Some(name) } else { None })
+}
+
+/// What PostgreSQL would take this name for, if pgherd lacks that form.
+fn name_form(name: &str) -> Option<&'static str> {
+    match name.chars().next()? {
+        '/' => Some("a regular expression"),
+        '@' => Some("a file"),
+        _ => None,
+    }
+}
+
 /// A sentence for each name that has a special meaning in PostgreSQL, but not here.
 #[must_use]
 pub fn list_lacking_forms(entries: &[HbaEntry]) -> Vec<String> {
     let mut sentences = Vec::new();
     for (index, entry) in entries.iter().enumerate() {
-        for (field, word) in [(Field::Database, "database"), (Field::User, "user")] {
-            for name in Names::of(entry, field).parts {
-                let Name::Plain(name) = name else { continue };
-                let why = match (field, name) {
-                    _ if name.starts_with('/') => "counts as a name, and not as a regular expression: list the names",
-                    _ if name.starts_with('@') => "counts as a name, and not as a file: list the names",
-                    (Field::Database, "replication") | (Field::User, REPLICATION_ROLE) => {
-                        "has no effect on replication, whose rules pgherd writes: leave it out"
+        for (field, word) in FIELDS {
+            for name in list_plain(entry, field) {
+                let why = match (field, name, name_form(name)) {
+                    (_, _, Some(form)) => format!("counts as a name, and not as {form}: list the names"),
+                    (Field::Database, "replication", _) | (Field::User, REPLICATION_ROLE, _) => {
+                        "has no effect on replication, whose rules pgherd writes: leave it out".to_owned()
                     }
                     _ => continue,
                 };
@@ -134,7 +162,8 @@ mod tests {
 
     #[test]
     fn only_forms_that_pgherd_lacks_get_a_warning() {
-        let entries = [entry("sameuser, a", "+staff,b", "all", "md5"), entry("a,@file", "/^x", "all", "reject")];
+        let entries = [entry("sameuser, a", "+staff,b", "all", "md5"), entry("a,@file", "/^x", "all", "md5")];
+        assert_eq!(validate_hba(&entries), Ok(()));
         let fields: Vec<String> =
             list_lacking_forms(&entries).iter().map(|text| text.split(' ').take(2).collect()).collect();
         assert_eq!(fields, ["spec.postgresql.pgHba[1].database:@file", "spec.postgresql.pgHba[1].user:/^x"]);
@@ -160,6 +189,8 @@ mod tests {
             (entry("replication", "all", "all", "cert"), "database"),
             (entry("all", "all", "10.0.0.0", "cert"), "address"),
             (entry("all", "all", "10.0.0.0/33", "cert"), "address"),
+            (entry("all", "app, /^ops_", "all", "reject"), "user"),
+            (entry("@internal", "all", "all", "cert"), "database"),
             (entry("", "all", "all", "cert"), "database"),
         ] {
             let errors = validate_hba(&[bad]).expect_err(field);
