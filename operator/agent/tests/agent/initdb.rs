@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use pgherd_agent::{lease::store::MemoryRegister, postgres::binaries::Binaries};
+use pgherd_agent::{
+    lease::store::MemoryRegister,
+    postgres::{binaries::Binaries, parameters::accept_parameters},
+};
 use pgherd_core::agent_api::{InitdbOptions, Phase};
 
 use crate::support::{
@@ -36,6 +39,31 @@ async fn a_locale_that_is_not_there_is_told_and_a_corrected_one_makes_the_cluste
     assert_eq!(found, "64MB C.UTF-8 t");
     let rows = session(&instance, "postgres").await.query("SHOW huge_pages", &[]).await.unwrap();
     assert_eq!(rows[0].get::<_, &str>(0), "off", "the instance has no limit for huge pages");
+    instance.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_database_waits_for_a_valid_time_zone_but_not_for_other_parameters() {
+    let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
+    cluster.register.edit(|register| (register.holder, register.quorum.acks) = (None, 0));
+    let instance = cluster.start("c-0", "uid-0");
+    let set_time_zone = async |zone: &str| {
+        let mut config = cluster.config.clone();
+        let parameters = [("timezone", zone), ("work_mem", "much")];
+        config.parameters.extend(parameters.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        let accepted = accept_parameters(&instance.agent.layout, &instance.agent.board, config).await;
+        instance.config.send_replace(Arc::new(accepted));
+    };
+    set_time_zone("Mars/Base").await;
+    cluster.register.edit(|register| register.holder = first_register().holder);
+    let status = wait_for(&instance, "decided", |status| status.phase == Phase::Failed || status.is_primary).await;
+    assert!(!status.is_primary && status.message.contains("timezone: "), "{:?}: {}", status.phase, status.message);
+
+    set_time_zone("Asia/Kolkata").await;
+    wait_for(&instance, "primary", |status| status.is_primary).await;
+    let sql = "SELECT setting FROM pg_file_settings WHERE lower(name) = 'timezone' ORDER BY seqno DESC";
+    let rows = session(&instance, "postgres").await.query(sql, &[]).await.unwrap();
+    assert_eq!(rows[0].get::<_, &str>(0), "Asia/Kolkata");
     instance.terminate().await;
 }
 

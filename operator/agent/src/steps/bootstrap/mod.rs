@@ -16,6 +16,7 @@ use pgherd_core::{
     agent_api::{Bootstrap, DataSource, InitdbOptions, Phase, SourceReport, WalJudge},
     backup::record::BackupLocation,
     cluster::register::{Register, RestoreOrder},
+    postgres::inherited::INHERITED,
 };
 use tokio::time::Instant;
 
@@ -125,11 +126,24 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
 /// An empty cluster.
 async fn begin_empty(agent: &Agent) -> Result<SourceReport, StepError> {
     Box::pin(empty_start::validate_empty_start(agent)).await?;
+    refuse_other_meaning(agent)?;
     agent.board.set_phase(Phase::Initializing, "initdb");
     let options = agent.config().initdb.clone();
     agent.server.postgres.initdb(&options).await.map_err(|error| explain(error, &options))?;
     let reason = "a new cluster begins empty".to_owned();
     Ok(SourceReport { source: DataSource::Initdb, from: String::new(), reason, ..SourceReport::default() })
+}
+
+/// Rows that are written under another time zone or date style than the spec's would stay wrong after the parameter is corrected.
+fn refuse_other_meaning(agent: &Agent) -> Result<(), StepError> {
+    let is_inherited = |refusal: &String| refusal.split_once(':').is_some_and(|(name, _)| INHERITED.contains(&name));
+    match agent.board.status().refused_parameters.into_iter().find(is_inherited) {
+        Some(refusal) => Err(StepError::Bootstrap {
+            what: "the new database needs a valid value in spec.postgresql.parameters",
+            why: format!("{refusal}; once you correct it, the database is made"),
+        }),
+        None => Ok(()),
+    }
 }
 
 /// What somebody asked for is theirs to correct.
