@@ -4,11 +4,12 @@
 use std::{fs, io, path::Path};
 
 use pgherd_backup::{
-    catalog::list_readable,
+    catalog::{CatalogError, list_readable},
     store::ObjectStore,
     wal::{OwnerError, find_origin, new_origin, read_owner, refuse_used, render_origin},
 };
 use pgherd_core::{
+    agent_api::Bootstrap,
     backup::record::{BackupRecord, ClusterLocation},
     postgres::timeline::TimelineId,
 };
@@ -40,12 +41,25 @@ pub async fn refuse_used_archive(
             let why = advise(&error, &location, source).await;
             Err(StepError::Bootstrap { what: "this cluster cannot archive its WAL there", why })
         }
+        Err(error) if may_pass(&error) && is_source_store(&config.bootstrap, &location.store.endpoint) => {
+            let why = describe_chain(&error);
+            Err(StepError::NotYet(format!("waiting to see whether this cluster's own archive has newer data: {why}")))
+        }
         Err(error) => {
             tracing::warn!(error = %describe_chain(&error), "failed to find out whether another cluster uses the archive");
             Ok(())
         }
         Ok(()) => Ok(()),
     }
+}
+
+fn may_pass(error: &OwnerError) -> bool {
+    matches!(error, OwnerError::Store(error) | OwnerError::Catalog(CatalogError::Store(error)) if error.may_pass())
+}
+
+/// The recovery needs that store anyway. Another store may be gone for good, and must not hold up a recovery from its mirror.
+fn is_source_store(bootstrap: &Bootstrap, endpoint: &str) -> bool {
+    matches!(bootstrap, Bootstrap::Recovery { from, .. } if from.cluster.store.endpoint == endpoint)
 }
 
 /// After a second disaster, the manifest still names the source of the first recovery, and the newest data lies where the cluster archived.

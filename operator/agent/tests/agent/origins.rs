@@ -14,7 +14,10 @@ use pgherd_core::{
     backup::record::{BackupLocation, ClusterLocation},
     cluster::register::{Register, Term, VoterSet},
 };
-use pgherd_test_kit::server::Server;
+use pgherd_test_kit::{
+    proxy::{Fault, Proxy},
+    server::Server,
+};
 
 use crate::{
     restores::back_up,
@@ -116,6 +119,38 @@ async fn the_second_copy_of_a_backup_is_refused_where_the_first_one_archives() {
     let timeline = again.agent.board.status().history.unwrap().timeline;
     assert!(is_archived(&store, &place, &format!("{timeline}.history")).await.unwrap());
     again.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_recovery_waits_to_see_its_own_archive_unless_that_is_in_another_store() {
+    let root = tempfile::tempdir_in("/tmp").unwrap();
+    let minio = Server::start_minio(root.path()).await;
+    let live = cluster(&minio, "live", None);
+    let source = bring_up(&live, 1).await.pop().unwrap();
+    write_and_archive(&source).await;
+    back_up(&source).await;
+    let mut location = own_location(&source.agent).unwrap();
+    source.terminate().await;
+    let proxy = Proxy::start(&minio.config.endpoint);
+    proxy.inject(Fault::SlowDown, usize::MAX, 1, |head| head.contains("copies"));
+    let through_proxy = |source: &ClusterLocation| {
+        let mut copy = cluster(&minio, "copies", Some(source));
+        copy.config.store.as_mut().unwrap().endpoint.clone_from(&proxy.endpoint);
+        copy
+    };
+
+    // As a recovery from the mirror, while the first store is down.
+    let from_elsewhere = through_proxy(&location);
+    bring_up(&from_elsewhere, 1).await.pop().unwrap().terminate().await;
+
+    location.store.endpoint.clone_from(&proxy.endpoint);
+    let from_same_store = through_proxy(&location);
+    let copy = from_same_store.start("c-0", "uid-0");
+    let status = wait_for(&copy, "decided", |it| it.message.contains("newer data") || it.member.is_some()).await;
+    assert_eq!(status.member, None);
+    proxy.heal();
+    wait_for(&copy, "up", |status| status.phase == Phase::Primary).await;
+    copy.terminate().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
