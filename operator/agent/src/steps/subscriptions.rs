@@ -17,6 +17,8 @@ const NAMED: usize = 10;
 /// In a database that takes no sessions no worker runs either.
 const ENABLED: &str = "SELECT d.datname::text, s.subname::text FROM pg_subscription s JOIN pg_database d ON d.oid = s.subdbid \
     WHERE s.subenabled AND d.datallowconn AND d.datconnlimit <> -2 ORDER BY 1, 2";
+const WITH_SLOT: &str = "SELECT d.datname::text, s.subname::text, s.subslotname::text FROM pg_subscription s \
+    JOIN pg_database d ON d.oid = s.subdbid WHERE s.subslotname IS NOT NULL AND d.datallowconn AND d.datconnlimit <> -2 ORDER BY 1, 2";
 
 /// Disables all subscriptions of all databases; which ones, as `database.name`.
 pub(super) async fn disable_subscriptions(layout: &Layout) -> Result<Vec<String>, SqlError> {
@@ -30,6 +32,23 @@ pub(super) async fn disable_subscriptions(layout: &Layout) -> Result<Vec<String>
         disabled.push(format!("{database}.{name}"));
     }
     Ok(disabled)
+}
+
+/// Takes the slots from the disabled subscriptions, because `DROP SUBSCRIPTION` would drop a slot that the source still uses. Returns
+/// sentences that name the first slots.
+pub(super) async fn detach_slots(layout: &Layout) -> Result<Vec<String>, SqlError> {
+    let connect = async |database: &str| Session::connect_own(layout, database, TIMEOUT).await;
+    let mut detached = Vec::new();
+    for row in connect("postgres").await?.query(WITH_SLOT, &[]).await? {
+        let (database, name, slot): (&str, &str, &str) = (row.get(0), row.get(1), row.get(2));
+        let statement = format!("ALTER SUBSCRIPTION {} SET (slot_name = NONE)", quote_identifier(name));
+        connect(database).await?.execute(&statement).await?;
+        detached.push(format!(
+            "the subscription {database}.{name} has no slot_name, because the slot {slot} belongs to the source"
+        ));
+    }
+    detached.truncate(NAMED);
+    Ok(detached)
 }
 
 /// Warnings for a database that has returned after a loss. Its subscriptions stay enabled, and their slots may be ahead of the archive.
