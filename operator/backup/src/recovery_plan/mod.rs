@@ -306,7 +306,7 @@ fn decide_backup(
     Ok(whole.unwrap_or(newest).clone())
 }
 
-/// The backup itself, or its full backup if the chain lacks the room to be put together and the WAL leads to the same data.
+/// The backup itself, or its full backup if the WAL leads to the same data and the chain is unsound or lacks the room to be put together.
 fn fit_room<'a>(
     inventory: &'a Inventory,
     question: &RecoveryQuestion,
@@ -320,8 +320,8 @@ fn fit_room<'a>(
         let reach = inventory.reach(full, history.timeline);
         *target != Target::EndOfBackup && reach.is_ok_and(|reach| reach.end >= backup.stop_lsn)
     };
-    let lacks_room = validate_room(whole, question.room).is_err();
-    let (chosen, needed) = match chain.first().copied().filter(|_| lacks_room).filter(leads_past) {
+    let is_unfit = validate_room(whole, question.room).is_err() || warn_of_chain(&chain).is_some();
+    let (chosen, needed) = match chain.first().copied().filter(|_| is_unfit).filter(leads_past) {
         // The replay adds to the full backup what the incremental ones would have added.
         Some(full) => (full, estimate_room(&chain, false)),
         None => (backup, whole),

@@ -84,12 +84,12 @@ async fn an_older_backup_stands_in_for_an_incomplete_one_only_where_it_leads_to_
 }
 
 #[tokio::test]
-async fn a_chain_that_lacks_the_double_room_gives_way_to_its_full_backup_and_the_wal() {
+async fn a_chain_that_is_unsound_or_lacks_the_double_room_gives_way_to_its_full_backup_and_the_wal() {
     const GIB: u64 = 1 << 30;
     let place = Place::new().await;
     let sized = |tar_bytes, record| {
         let base = ArchiveRecord { name: "base".into(), tablespace_path: String::new(), segments: vec![], tar_bytes };
-        BackupRecord { tar_bytes, archives: vec![base], ..record }
+        BackupRecord { tar_bytes, archives: vec![base], server_version: 170_012, ..record }
     };
     let full = sized(6 * GIB, place.back_up(1, 1).await);
     let parent = Some(ParentRecord { id: full.id.clone(), manifest_sha256: String::new() });
@@ -116,6 +116,12 @@ async fn a_chain_that_lacks_the_double_room_gives_way_to_its_full_backup_and_the
     assert_eq!(plan(10, |question, _| question.target = RecoveryTarget::Immediate).await, Err(14));
     assert_eq!(plan(7, |_, _| ()).await, Err(7), "the full backup fits, but not what the replay adds");
     assert_eq!(plan(7, |question, _| question.may_lack_room = true).await, Ok("full"));
+
+    // The incremental backups of this release can bring deleted rows back.
+    let unsound = serde_json::to_vec(&BackupRecord { server_version: 170_011, ..newest.clone() }).unwrap();
+    place.store.put(&place.key(&newest.id, "backup.json"), unsound.into()).await.unwrap();
+    assert_eq!(plan(15, |_, _| ()).await, Ok("full"));
+    assert_eq!(plan(15, |question, _| question.target = RecoveryTarget::Immediate).await, Ok("chain"));
 }
 
 #[tokio::test]
