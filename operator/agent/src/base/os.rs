@@ -74,3 +74,28 @@ pub(crate) fn read_ahead(file: &File, bytes: &Range<u64>) {
 /// macOS reads ahead by itself.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn read_ahead(_: &File, _: &Range<u64>) {}
+
+/// The numbers of the processors that this thread may use. The list is empty if they are unknown.
+#[cfg(target_os = "linux")]
+pub(crate) fn list_processors() -> Vec<usize> {
+    use nix::sched::{CpuSet, sched_getaffinity};
+    let allowed = sched_getaffinity(nix::unistd::Pid::from_raw(0)).unwrap_or_default();
+    (0..CpuSet::count()).filter(|processor| allowed.is_set(*processor) == Ok(true)).collect()
+}
+
+/// macOS binds no thread to a processor.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn list_processors() -> Vec<usize> {
+    Vec::new()
+}
+
+/// Binds this thread to one processor. A failure does not matter, because the thread then works on any.
+#[cfg(target_os = "linux")]
+pub(crate) fn stay_on_processor(processor: usize) {
+    let mut only = nix::sched::CpuSet::new();
+    let _ = only.set(processor).and_then(|()| nix::sched::sched_setaffinity(nix::unistd::Pid::from_raw(0), &only));
+}
+
+/// macOS binds no thread to a processor.
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn stay_on_processor(_: usize) {}

@@ -1,19 +1,22 @@
 //! Lets a client that would exceed the container's memory fail alone. [`pgherd_core::postgres::memory_guard`] decides which.
 //!
 //! It must act within milliseconds, just when the kernel evicts every page of code that is not in constant use. So one thread only measures
-//! and sends signals. Two others do what can be slow then: one reads the processes, and one reports.
+//! and sends signals, and the brakes step in if it is late. Two others do what can be slow then: one reads the processes, and one reports.
+
+mod brakes;
+mod paused;
+mod watch;
 
 use std::{
-    hint::black_box,
     io,
     panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     sync::{
         Arc,
         atomic::Ordering,
-        mpsc::{self, Receiver, RecvTimeoutError, Sender, TryRecvError},
+        mpsc::{self, Receiver, RecvTimeoutError, Sender},
     },
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use nix::{
@@ -22,8 +25,9 @@ use nix::{
     unistd::Pid,
 };
 use pgherd_backup::memory::LimitedGroup;
-use pgherd_core::postgres::memory_guard::{Client, ClientKind, Memory, Victims};
+use pgherd_core::postgres::memory_guard::{Client, ClientKind, Memory};
 
+use self::brakes::Brakes;
 use crate::{
     base::tasks::describe_panic,
     postgres::memory::{Processes, observe_processes},
@@ -34,8 +38,8 @@ use crate::{
 const TASK: &str = "memory-guard";
 /// The limit, the spec and the processes are read at least this often while the memory is tight, and when it becomes so.
 const RENEW_EVERY: Duration = Duration::from_secs(1);
-/// At other times nothing depends on the processes, but the limit and the spec can change.
-const RENEW_WITH_ROOM_EVERY: Duration = Duration::from_secs(5);
+/// At other times little depends on the processes, but the limit and the spec can change.
+const RENEW_WITH_ROOM_EVERY: Duration = Duration::from_secs(10);
 /// After a failure, the guard tries again after this time.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 /// The status tells of an intervention for this long.
@@ -67,6 +71,7 @@ pub fn start(agent: Arc<Agent>) {
 }
 
 /// The container's processes at one moment.
+#[derive(Clone)]
 struct Survey {
     group: LimitedGroup,
     processes: Processes,
@@ -89,7 +94,8 @@ fn guard(agent: &Agent) -> io::Result<()> {
     thread::scope(|scope| {
         thread::Builder::new().spawn_scoped(scope, move || keep_reporting(agent, &ended))?;
         let surveyor = thread::Builder::new().spawn_scoped(scope, move || keep_surveying(agent, &requested, &found))?;
-        let watched = watch(first, &helpers);
+        let mut brakes = Brakes::start(scope)?;
+        let watched = watch::watch(first, &helpers, &mut brakes).and(brakes.finish());
         drop(helpers);
         surveyor.join().unwrap_or_else(|panic| resume_unwind(panic)).and(watched)
     })
@@ -105,46 +111,6 @@ fn survey(agent: &Agent) -> io::Result<Option<Survey>> {
 
 fn measure(group: &LimitedGroup, processes: &Processes) -> io::Result<Memory> {
     Ok(Memory { limit: group.limit, used: group.observe_used(processes.page_tables)? })
-}
-
-/// Ends the clients that must give way, until one of the other threads has ended.
-fn watch(mut survey: Survey, helpers: &Helpers) -> io::Result<()> {
-    let (began, mut victims) = (Instant::now(), Victims::default());
-    // None while the next survey is awaited.
-    let mut surveyed_at = Some(began);
-    loop {
-        match helpers.surveys.try_recv() {
-            Ok(newer) => (survey, surveyed_at) = (newer, Some(Instant::now())),
-            Err(TryRecvError::Empty) => {}
-            Err(TryRecvError::Disconnected) => return Ok(()),
-        }
-        // A client that is gone frees nothing more. The memory is measured afterwards, so that it does not count there either.
-        survey.processes.clients.retain(|client| send(client.pid, None).unwrap_or(true));
-        let (memory, clients) = (measure(&survey.group, &survey.processes)?, &survey.processes.clients);
-        if memory.may_rely_on(survey.memory) {
-            for victim in victims.choose(memory, clients, began.elapsed()) {
-                if send(victim.pid, Some(choose_signal(victim)))? && helpers.reports.send((victim, memory)).is_err() {
-                    return Ok(());
-                }
-            }
-        }
-        if memory.is_tight() {
-            // This choice has no effect, but it keeps the code of a real one in memory.
-            black_box(Victims::default().choose(Memory { used: memory.limit, ..memory }, clients, Duration::ZERO));
-        }
-        let every = if memory.is_tight() { RENEW_EVERY } else { RENEW_WITH_ROOM_EVERY };
-        let is_due = surveyed_at.take_if(|at| memory.outdates(survey.memory) || at.elapsed() >= every).is_some();
-        if is_due && helpers.requests.send(()).is_err() {
-            return Ok(());
-        }
-        thread::sleep(memory.pause());
-    }
-}
-
-/// Cancelling only the query would be unsafe. A cancel that arrives during the commit ends the wait for the replicas, and the client is
-/// then told of a commit that a failover could lose.
-fn choose_signal(victim: Client) -> Signal {
-    if victim.kind == ClientKind::Program { Signal::SIGKILL } else { Signal::SIGTERM }
 }
 
 /// False if the process is gone.

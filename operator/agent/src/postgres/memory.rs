@@ -19,18 +19,45 @@ use pgherd_core::{
 use super::{own_backends::is_own_backend, stray};
 
 /// What one pass over all processes has found.
+#[derive(Clone)]
 pub(crate) struct Processes {
     pub(crate) clients: Vec<Client>,
     /// The bytes of the kernel's tables for their pages. With large shared buffers and many sessions, they add up.
     pub(crate) page_tables: u64,
+    /// The processes of PostgreSQL that work for the server, for replication, or for pgherd. The list is sorted.
+    pub(crate) servers: Vec<i32>,
+    /// The file in which the kernel lists the postmaster's children.
+    children: Option<String>,
+}
+
+impl Processes {
+    /// The sessions and their parallel workers. The postmaster's newer children count too, because there is no time to examine them.
+    /// Programs don't count, because a shell would take a stopped one into the background.
+    pub(crate) fn list_sessions(&self) -> Vec<i32> {
+        let mut sessions = Vec::new();
+        // Some kernels lack this file. A new session is then found by the next pass.
+        if let Some(children) = self.children.as_ref().and_then(|path| fs::read_to_string(path).ok()) {
+            let pids = children.split(' ').filter_map(|pid| pid.parse().ok());
+            sessions.extend(pids.filter(|pid| self.servers.binary_search(pid).is_err()));
+        } else {
+            let known =
+                self.clients.iter().filter(|it| matches!(it.kind, ClientKind::BusySession | ClientKind::IdleSession));
+            sessions.extend(known.map(|client| client.pid));
+        }
+        sessions
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Purpose {
     /// It works for the server, for replication, or for pgherd.
     Server,
+    /// It is the postmaster, or a child that has not set its title yet.
+    Untitled,
     Client(ClientKind),
-    ParallelWorker,
+    ParallelWorker {
+        leader: i32,
+    },
     /// It is no part of PostgreSQL, and works for whoever has started it.
     Program,
 }
@@ -50,18 +77,34 @@ pub(crate) fn observe_processes(pgdata: &Path) -> io::Result<Processes> {
     // A container for debugging can share the process IDs, but has its own memory.
     let is_inside = |pid: i32| fs::read(format!("/proc/{pid}/cgroup")).is_ok_and(|group| group == own_group);
     let as_client = |(&pid, process): (&i32, &Process)| {
-        let (kind, shared) = match process.purpose {
-            Purpose::Client(kind) => (kind, 0),
-            Purpose::ParallelWorker => (ClientKind::BusySession, sum_segments(&read_file(pid, "maps")?)),
-            Purpose::Program if pid != supervisor && !is_started_by_server(process, &all) && is_inside(pid) => {
-                (ClientKind::Program, 0)
+        let (kind, leader, shared) = match process.purpose {
+            Purpose::Client(kind) => (kind, pid, 0),
+            Purpose::ParallelWorker { leader } => {
+                (ClientKind::BusySession, leader, sum_segments(&read_file(pid, "maps")?))
             }
-            Purpose::Program | Purpose::Server => return None,
+            Purpose::Program if pid != supervisor && !is_started_by_server(process, &all) && is_inside(pid) => {
+                (ClientKind::Program, pid, 0)
+            }
+            Purpose::Program | Purpose::Server | Purpose::Untitled => return None,
         };
-        Some(Client { pid, kind, size: process.private + process.page_tables + shared })
+        Some(Client { pid, leader, kind, size: process.private + process.page_tables + shared })
     };
     let page_tables = all.values().map(|process| process.page_tables).sum();
-    Ok(Processes { clients: all.iter().filter_map(as_client).collect(), page_tables })
+    let servers = all.iter().filter(|(_, process)| process.purpose == Purpose::Server).map(|(pid, _)| *pid).collect();
+    let children = find_postmaster(&all).map(|pid| format!("/proc/{pid}/task/{pid}/children"));
+    Ok(Processes { clients: all.iter().filter_map(as_client).collect(), page_tables, servers, children })
+}
+
+/// Unlike a new session, the postmaster has children that work for the server.
+fn find_postmaster(all: &BTreeMap<i32, Process>) -> Option<i32> {
+    let mut parents = all.values().filter(|process| process.purpose == Purpose::Server).map(|process| process.parent);
+    parents.find(|parent| all.get(parent).is_some_and(|process| process.purpose == Purpose::Untitled))
+}
+
+/// Whether the process runs, or waits only for a processor, a disk, or the end of its own pause.
+pub(crate) fn is_at_work(pid: i32) -> bool {
+    let stat = read_file(pid, "stat").unwrap_or_default();
+    stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with(['R', 'D', 'T']))
 }
 
 /// The bytes that these processes take together. They share one segment of memory, which counts once.
@@ -119,11 +162,11 @@ pub(super) fn observe_session(pid: Pid) -> Option<ClientKind> {
 /// The title of a session has its role, its database, then `[local]` or an address with a port in brackets, and what it does.
 fn find_purpose(title: &str) -> Purpose {
     let title = title.split('\0').next().unwrap_or_default().trim_end();
-    let Some((_cluster, rest)) = title.strip_prefix("postgres: ").and_then(|rest| rest.split_once(": ")) else {
-        return Purpose::Server;
-    };
-    if rest.starts_with("parallel worker ") {
-        return Purpose::ParallelWorker;
+    let Some(title) = title.strip_prefix("postgres: ") else { return Purpose::Untitled };
+    let Some((_cluster, rest)) = title.split_once(": ") else { return Purpose::Server };
+    let leader = rest.strip_prefix("parallel worker for PID ").and_then(|rest| rest.split(' ').next()?.parse().ok());
+    if let Some(leader) = leader {
+        return Purpose::ParallelWorker { leader };
     }
     let is_address = |word: &str| {
         let port = word.strip_suffix(')').and_then(|rest| rest.rsplit_once('('));
@@ -141,7 +184,8 @@ fn find_purpose(title: &str) -> Purpose {
 /// Whether the nearest ancestor that is no mere program is the agent or a part of the server. `kubectl exec` gives a program none.
 fn is_started_by_server(process: &Process, all: &BTreeMap<i32, Process>) -> bool {
     let mut ancestors = std::iter::successors(Some(process), |process| all.get(&process.parent)).take(all.len());
-    ancestors.find(|process| process.purpose != Purpose::Program).is_some_and(|it| it.purpose == Purpose::Server)
+    let nearest = ancestors.find(|process| process.purpose != Purpose::Program);
+    nearest.is_some_and(|process| matches!(process.purpose, Purpose::Server | Purpose::Untitled))
 }
 
 /// The bytes of dynamic shared memory in a process's `maps`. A parallel query keeps its hash tables there, and fails with its worker.
@@ -167,7 +211,7 @@ mod tests {
             ("app app 10.244.1.7(41234) idle in transaction", BUSY),
             ("archiver logs fd00::7(41234)\0\0", BUSY),
             ("postgres postgres [local] DO", BUSY),
-            ("parallel worker for PID 71 ", Purpose::ParallelWorker),
+            ("parallel worker for PID 71 ", Purpose::ParallelWorker { leader: 71 }),
             ("walsender capture app 10.244.2.3(5000) START_REPLICATION", BUSY),
             ("walsender pgherd_replication 10.244.2.3(5000) streaming 0/3000060", Purpose::Server),
             ("pgherd_replication postgres 10.244.2.3(5000) SELECT", Purpose::Server),
@@ -178,7 +222,7 @@ mod tests {
         ] {
             assert_eq!(find_purpose(&format!("postgres: shop: {title}")), purpose, "{title}");
         }
-        assert_eq!(find_purpose("/usr/lib/postgresql/17/bin/postgres\0-D\0/data"), Purpose::Server);
+        assert_eq!(find_purpose("/usr/lib/postgresql/17/bin/postgres\0-D\0/data"), Purpose::Untitled);
     }
 
     #[test]
@@ -188,7 +232,7 @@ mod tests {
         let tree = [
             (0, program),
             (1, server),
-            (2, server),
+            (2, Purpose::Untitled),
             (3, BUSY),
             (3, program),
             (5, program),
@@ -202,6 +246,27 @@ mod tests {
             [5, 6, 7, 8, 9].map(|pid| is_started_by_server(&all[&pid], &all)),
             [true, true, false, false, false]
         );
+    }
+
+    #[test]
+    fn a_session_without_a_title_is_not_taken_for_the_postmaster() {
+        // The agent, a new session, the postmaster, and the checkpointer.
+        let tree = [(0, Purpose::Server), (3, Purpose::Untitled), (1, Purpose::Untitled), (3, Purpose::Server)];
+        let all = (1..).zip(tree.map(|(parent, purpose)| Process { parent, purpose, private: 0, page_tables: 0 }));
+        assert_eq!(find_postmaster(&all.collect()), Some(3));
+    }
+
+    #[test]
+    fn new_children_of_the_postmaster_are_paused_and_the_server_and_programs_are_not() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "10 11 20 30 ").unwrap();
+        let clients = [(20, ClientKind::IdleSession), (21, ClientKind::Program)];
+        let clients = clients.map(|(pid, kind)| Client { pid, leader: pid, kind, size: 0 }).into();
+        let children = file.path().to_str().map(str::to_owned);
+        let processes = Processes { clients, page_tables: 0, servers: vec![10, 11], children };
+        assert_eq!(processes.list_sessions(), [20, 30]);
+        drop(file);
+        assert_eq!(processes.list_sessions(), [20]);
     }
 
     #[test]

@@ -3,7 +3,15 @@
 //! Only memory that is really used counts. PostgreSQL allocates much that it never uses, so a limit on allocations would refuse
 //! statements that fit.
 
+mod pace;
+mod pause;
+
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+
+pub use self::{
+    pace::Pace,
+    pause::{Pause, Relief},
+};
 
 const MIB: u64 = 1 << 20;
 /// A smaller client frees little, so it is ended only when half of the reserve is gone too.
@@ -14,10 +22,6 @@ const IDLE_WEIGHT: u64 = 2;
 const DANGEROUS_GROWTH: u64 = 2 * MIB;
 /// After this time, the guard no longer counts on the memory of a client that it has told to end.
 const END_TIMEOUT: Duration = Duration::from_secs(3);
-/// The clients together are assumed to take at most this many bytes in a millisecond.
-const FASTEST_GROWTH: u64 = 4 * MIB;
-/// The guard measures at most this often.
-const SHORTEST_PAUSE: Duration = Duration::from_millis(2);
 
 /// The memory of the container, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +37,8 @@ pub struct Memory {
 pub struct Client {
     /// Its process ID.
     pub pid: i32,
+    /// The process ID of the session that a parallel worker works for. Other clients have their own ID here.
+    pub leader: i32,
     /// What it is.
     pub kind: ClientKind,
     /// The bytes that it would free by ending.
@@ -69,13 +75,6 @@ impl Memory {
         self.free() < self.reserve()
     }
 
-    /// The time until the next measurement. The clients can't reach the reserve within it.
-    #[must_use]
-    pub fn pause(self) -> Duration {
-        let room = self.free().saturating_sub(self.reserve());
-        Duration::from_millis(room / FASTEST_GROWTH).clamp(SHORTEST_PAUSE, Duration::from_secs(1))
-    }
-
     /// Whether a shortage could begin within moments.
     #[must_use]
     pub fn is_tight(self) -> bool {
@@ -90,8 +89,7 @@ impl Memory {
     }
 
     /// Whether victims may be chosen by the sizes from `earlier`. Outdated sizes will do only if there is no time to wait for new ones.
-    #[must_use]
-    pub fn may_rely_on(self, earlier: Self) -> bool {
+    fn may_rely_on(self, earlier: Self) -> bool {
         !self.outdates(earlier) || (earlier.is_tight() && self.free() < self.reserve() * 7 / 8)
     }
 }
@@ -131,6 +129,17 @@ impl Victims {
         chosen
     }
 
+    /// The processes that must run so that the memory becomes free: the victims that are still counted on, and the other processes of
+    /// their parallel queries.
+    #[must_use]
+    pub fn list_ending(&self, clients: &[Client], now: Duration) -> Vec<i32> {
+        let is_awaited = |client: &&Client| {
+            self.ending.get(&client.pid).is_some_and(|(told, _)| now.saturating_sub(*told) < END_TIMEOUT)
+        };
+        let leaders = Vec::from_iter(clients.iter().filter(is_awaited).map(|victim| victim.leader));
+        clients.iter().filter(|client| leaders.contains(&client.leader)).map(|client| client.pid).collect()
+    }
+
     /// Forgets the victims that are gone, and returns the bytes that the others are about to free.
     fn count_expected(&mut self, clients: &[Client], now: Duration) -> u64 {
         self.ending.retain(|pid, (_, size)| {
@@ -166,7 +175,8 @@ mod tests {
 
     /// Chooses among clients with the process IDs 1, 2 and so on. The limit is 500 MiB, so the reserve is 50.
     fn choose(victims: &mut Victims, second: u64, used_mib: u64, sizes_mib: &[(ClientKind, u64)]) -> Vec<i32> {
-        let clients = (1..).zip(sizes_mib).map(|(pid, (kind, size))| Client { pid, kind: *kind, size: size * MIB });
+        let clients =
+            (1..).zip(sizes_mib).map(|(pid, (kind, size))| Client { pid, leader: pid, kind: *kind, size: size * MIB });
         let memory = Memory { limit: 500 * MIB, used: used_mib * MIB };
         let chosen = victims.choose(memory, &clients.collect::<Vec<_>>(), Duration::from_secs(second));
         chosen.iter().map(|client| client.pid).collect()
@@ -179,7 +189,7 @@ mod tests {
     #[test]
     fn nobody_ends_while_a_tenth_of_any_limit_is_free() {
         for limit in [100, 256, 512, 1024, 65_536].map(|mib| mib * MIB) {
-            let client = Client { pid: 1, kind: BusySession, size: limit / 2 };
+            let client = Client { pid: 1, leader: 1, kind: BusySession, size: limit / 2 };
             let choose = |used| Victims::default().choose(Memory { limit, used }, &[client], Duration::ZERO);
             assert_eq!((choose(limit / 10 * 9), choose(limit - MIB)), (vec![], vec![client]), "{limit}");
         }
@@ -212,6 +222,22 @@ mod tests {
         assert_eq!(choose(victims, 1, 471, &[(Exiting, 0), innocent, (BusySession, 20)]), [0; 0]);
         assert_eq!(choose(victims, 1, 476, &[(Exiting, 0), innocent, (BusySession, 25)]), [3]);
         assert_eq!(choose(victims, 5, 476, &[(Exiting, 0), innocent, (BusySession, 25)]), [2], "the victims hang");
+    }
+
+    #[test]
+    fn a_whole_parallel_query_must_run_while_one_of_its_processes_ends() {
+        for largest in [1, 2] {
+            let clients = [(1, 1), (2, 1), (3, 1), (4, 4), (5, 4)].map(|(pid, leader)| Client {
+                pid,
+                leader,
+                kind: BusySession,
+                size: if pid == largest { 90 * MIB } else { 20 * MIB },
+            });
+            let mut victims = Victims::default();
+            victims.choose(Memory { limit: 500 * MIB, used: 455 * MIB }, &clients, Duration::ZERO);
+            assert_eq!(victims.list_ending(&clients, Duration::ZERO), [1, 2, 3]);
+            assert_eq!(victims.list_ending(&clients, END_TIMEOUT), [0; 0], "the victim hangs");
+        }
     }
 
     #[test]

@@ -1,0 +1,143 @@
+//! The memory guard's fast thread: it measures, pauses the sessions, and ends the victims. It must never wait for the other threads.
+
+use std::{
+    hint::black_box,
+    io,
+    sync::mpsc::TryRecvError,
+    thread,
+    time::{Duration, Instant},
+};
+
+use nix::sys::signal::Signal;
+use pgherd_core::postgres::memory_guard::{Client, ClientKind, Memory, Pace, Pause, Relief, Victims};
+
+use super::{Helpers, RENEW_EVERY, RENEW_WITH_ROOM_EVERY, Survey, brakes::Brakes, measure, paused::Paused, send};
+use crate::postgres::memory::is_at_work;
+
+/// What the thread remembers between two measurements. Times count from its start.
+struct Watch {
+    survey: Survey,
+    /// When that survey was asked for.
+    asked_at: Duration,
+    next_survey: NextSurvey,
+    victims: Victims,
+    pause: Pause,
+    paused: Paused,
+}
+
+#[derive(Clone, Copy)]
+enum NextSurvey {
+    /// The last one has arrived at this time.
+    NotAsked(Duration),
+    AskedAt(Duration),
+}
+
+/// Ends the clients that must give way, until one of the other threads has ended.
+pub(super) fn watch(survey: Survey, helpers: &Helpers, brakes: &mut Brakes<'_>) -> io::Result<()> {
+    let (began, mut pace) = (Instant::now(), Pace::default());
+    let mut watch = Watch {
+        survey,
+        asked_at: Duration::ZERO,
+        next_survey: NextSurvey::NotAsked(Duration::ZERO),
+        victims: Victims::default(),
+        pause: Pause::default(),
+        paused: Paused::new(),
+    };
+    loop {
+        let is_new = match helpers.surveys.try_recv() {
+            Ok(newer) => {
+                watch.accept(newer, began.elapsed());
+                true
+            }
+            Err(TryRecvError::Empty) => false,
+            Err(TryRecvError::Disconnected) => return Ok(()),
+        };
+        let has_braked = brakes.hand_over(&mut watch.paused);
+        // A client that is gone frees nothing more. The memory is measured afterwards, so that it does not count there either.
+        watch.survey.processes.clients.retain(|client| send(client.pid, None).unwrap_or(true));
+        let (memory, now) = (measure(&watch.survey.group, &watch.survey.processes)?, began.elapsed());
+        let was_paused = watch.pause.is_on();
+        let ended = watch.relieve(memory, now)?;
+        pace.note(memory, now);
+        if was_paused || has_braked {
+            pace.hurry(memory, now);
+        }
+        // The brakes must be ready before the sessions continue.
+        let threshold = watch.pause.threshold(memory).filter(|_| pace.is_hurried(now));
+        if !brakes.order(&watch.survey, threshold, is_new || has_braked) {
+            return Ok(());
+        }
+        if !watch.pause.is_on() {
+            watch.paused = Paused::new();
+        }
+        if ended.into_iter().any(|victim| helpers.reports.send((victim, memory)).is_err()) {
+            return Ok(());
+        }
+        if watch.is_survey_due(memory, now) {
+            watch.next_survey = NextSurvey::AskedAt(now);
+            if helpers.requests.send(()).is_err() {
+                return Ok(());
+            }
+        }
+        thread::park_timeout(pace.decide_interval(memory, now));
+    }
+}
+
+impl Watch {
+    fn accept(&mut self, survey: Survey, now: Duration) {
+        if survey.memory.is_tight() {
+            // This choice has no effect, but it keeps the code of a real one in memory.
+            let full = Memory { used: survey.memory.limit, ..survey.memory };
+            black_box(Victims::default().choose(full, &survey.processes.clients, Duration::ZERO));
+        }
+        if let NextSurvey::AskedAt(time) = self.next_survey {
+            self.asked_at = time;
+        }
+        (self.survey, self.next_survey) = (survey, NextSurvey::NotAsked(now));
+    }
+
+    fn is_survey_due(&self, memory: Memory, now: Duration) -> bool {
+        let NextSurvey::NotAsked(arrived_at) = self.next_survey else { return false };
+        let every = if memory.is_tight() { RENEW_EVERY } else { RENEW_WITH_ROOM_EVERY };
+        memory.outdates(self.survey.memory)
+            || self.pause.began_after(self.asked_at)
+            || now.saturating_sub(arrived_at) >= every
+    }
+
+    /// Sends the signals that this measurement calls for, and returns the new victims.
+    fn relieve(&mut self, memory: Memory, now: Duration) -> io::Result<Vec<Client>> {
+        let processes = &self.survey.processes;
+        self.pause = self.pause.decide_start(memory, now);
+        if self.pause.is_on() {
+            // This comes first, because every millisecond counts until the sessions have stopped.
+            self.paused.stop(&processes.list_sessions())?;
+        }
+        let has_sizes = self.pause.may_rely_on(memory, self.survey.memory, self.asked_at);
+        let mut ended = Vec::new();
+        if has_sizes {
+            for victim in self.victims.choose(memory, &processes.clients, now) {
+                ended.extend(send(victim.pid, Some(choose_signal(victim)))?.then_some(victim));
+            }
+        }
+        if self.pause.is_on() {
+            let ending = self.victims.list_ending(&processes.clients, now);
+            self.paused.release(&ending)?;
+            self.paused.release(&processes.servers)?;
+            let relief = if !has_sizes {
+                Relief::Measuring
+            } else if !ended.is_empty() || ending.into_iter().any(is_at_work) {
+                Relief::Ending
+            } else {
+                Relief::Nothing
+            };
+            self.pause = self.pause.decide_end(memory, relief, now);
+        }
+        Ok(ended)
+    }
+}
+
+/// Cancelling only the query would be unsafe. A cancel that arrives during the commit ends the wait for the replicas, and the client is
+/// then told of a commit that a failover could lose.
+fn choose_signal(victim: Client) -> Signal {
+    if victim.kind == ClientKind::Program { Signal::SIGKILL } else { Signal::SIGTERM }
+}
