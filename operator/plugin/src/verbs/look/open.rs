@@ -195,18 +195,8 @@ fn build_look(mut copy: Value) -> Value {
         parameters.retain(|name, _| !name.eq_ignore_ascii_case(parameter));
         parameters.insert(parameter.to_owned(), json!(value));
     }
-    for (_, libraries) in
-        parameters.iter_mut().filter(|(name, _)| name.eq_ignore_ascii_case("shared_preload_libraries"))
-    {
-        // Its jobs would run a second time.
-        let others = libraries
-            .as_str()
-            .unwrap_or_default()
-            .split(',')
-            .filter(|name| name.trim().trim_end_matches(".so") != "pg_cron");
-        *libraries = json!(others.collect::<Vec<_>>().join(","));
-    }
     copy["spec"]["postgresql"]["parameters"] = Value::Object(parameters);
+    beside::remove_cron(&mut copy["spec"]["postgresql"]);
     copy
 }
 

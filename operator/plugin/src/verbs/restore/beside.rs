@@ -14,6 +14,7 @@ use pgherd_crds::{
 };
 use serde_json::{Value, json};
 
+pub(crate) use self::inherit::remove_cron;
 pub(crate) use self::scratch::use_scratch_class;
 use super::describe_result;
 use crate::{

@@ -1,6 +1,6 @@
 //! Decides what a copy gets from the spec of its source. Pure.
 
-use pgherd_crds::names::keys;
+use pgherd_crds::{Reason, names::keys};
 use serde_json::{Value, json};
 
 use crate::json::Fields;
@@ -28,7 +28,7 @@ const RULES: &[(&str, Rule)] = &[
     ("env", Rule::Copied),
     ("failover", Rule::LeftOut),
     ("files", Rule::Copied),
-    ("image", Rule::Copied),
+    ("image", Rule::Adapted(adapt_image)),
     ("imagePullSecrets", Rule::Copied),
     ("inheritedMetadata", Rule::Adapted(adapt_metadata)),
     ("instances", Rule::LeftOut),
@@ -39,7 +39,7 @@ const RULES: &[(&str, Rule)] = &[
     ("nodeSelector", Rule::Copied),
     ("outsideReplica", Rule::LeftOut),
     ("pooler", Rule::LeftOut),
-    ("postgresql", Rule::Copied),
+    ("postgresql", Rule::Adapted(adapt_postgresql)),
     ("primary", Rule::LeftOut),
     ("priorityClassName", Rule::Copied),
     ("replicaPooler", Rule::LeftOut),
@@ -73,17 +73,51 @@ pub(super) fn build_spec(source: &Value) -> Value {
     RULES.iter().map(inherit).filter(|(_, value)| !value.is_null()).collect()
 }
 
-/// The spec may name no version, or one that an upgrade has not reached.
-fn adapt_version(source: &Value) -> Value {
-    let running = source.text("status.version").split('.').next().and_then(|major| major.parse::<u32>().ok());
-    running.filter(|_| source.at("spec.image").is_null()).map_or_else(|| source.at("spec.version").clone(), Value::from)
+/// The source shows a word whose advice is to go on with a copy.
+fn is_replaced(source: &Value) -> bool {
+    let words = [Reason::DataLost, Reason::OldData, Reason::WalDestroyed, Reason::AllInstancesDamaged];
+    source.items("status.conditions").iter().any(|found| words.iter().any(|word| found["reason"] == word.as_str()))
 }
 
-/// Other scripts would change the data of the moment that was asked for.
+fn find_running(source: &Value) -> Option<u32> {
+    source.text("status.version").split('.').next()?.parse().ok()
+}
+
+/// The spec may name no version, or one that an upgrade or its rollback has not reached.
+fn adapt_version(source: &Value) -> Value {
+    find_running(source).map_or_else(|| source.at("spec.version").clone(), Value::from)
+}
+
+/// The image in the spec belongs to the version in the spec.
+fn adapt_image(source: &Value) -> Value {
+    let (asked, image) = (source.at("spec.version"), source.at("spec.image"));
+    let has_other_version = !asked.is_null() && *asked != adapt_version(source);
+    if has_other_version && !image.is_null() { source.at("status.effective.image") } else { image }.clone()
+}
+
+fn adapt_postgresql(source: &Value) -> Value {
+    let mut postgresql = source.at("spec.postgresql").clone();
+    if !is_replaced(source) {
+        remove_cron(&mut postgresql);
+    }
+    postgresql
+}
+
+/// Takes pg_cron out of `spec.postgresql`, because its jobs would run a second time in a copy.
+pub(crate) fn remove_cron(postgresql: &mut Value) {
+    let parameters = postgresql.get_mut("parameters").and_then(Value::as_object_mut).into_iter().flatten();
+    for (_, libraries) in parameters.filter(|(name, _)| name.eq_ignore_ascii_case("shared_preload_libraries")) {
+        let all = libraries.as_str().unwrap_or_default().split(',');
+        let others: Vec<&str> = all.filter(|name| name.trim().trim_end_matches(".so") != "pg_cron").collect();
+        *libraries = json!(others.join(","));
+    }
+}
+
+/// Other scripts would change the data of the moment that was asked for. A replacement must have the real data.
 fn adapt_scripts(source: &Value) -> Value {
     let scripts: Vec<&Value> =
         source.items("spec.scripts").iter().filter(|script| script["run"] == "EachCopy").collect();
-    if scripts.is_empty() { Value::Null } else { json!(scripts) }
+    if scripts.is_empty() || is_replaced(source) { Value::Null } else { json!(scripts) }
 }
 
 /// The source's instances may take up all of its nodes, so the copy only prefers to avoid them.
@@ -176,6 +210,28 @@ mod tests {
         let fields = crd.items("spec.versions")[0].at("schema.openAPIV3Schema.properties.spec.properties");
         let fields: BTreeSet<&str> = fields.as_object().unwrap().keys().map(String::as_str).collect();
         assert_eq!(RULES.iter().map(|(field, _)| *field).collect::<BTreeSet<_>>(), fields);
+    }
+
+    #[test]
+    fn only_the_replacement_of_a_lost_source_runs_its_cron_jobs_and_is_not_masked() {
+        let postgresql = json!({"parameters": {"Shared_Preload_Libraries": "vector, pg_cron.so", "work_mem": "8MB"}});
+        let spec = json!({"postgresql": postgresql, "scripts": [{"name": "mask", "run": "EachCopy"}]});
+        let showing = |reason| json!({"spec": spec, "status": {"conditions": [{"type": "Ready", "reason": reason}]}});
+        let copy = json!({
+            "postgresql": {"parameters": {"Shared_Preload_Libraries": "vector", "work_mem": "8MB"}},
+            "scripts": spec["scripts"],
+        });
+        assert_eq!([build_spec(&showing("Ready")), build_spec(&showing("Hibernated"))], [copy.clone(), copy]);
+        assert_eq!(build_spec(&showing("DataLost")), json!({"postgresql": postgresql}));
+    }
+
+    #[test]
+    fn a_copy_gets_the_version_and_the_image_that_run_while_the_spec_asks_for_others() {
+        for (asked, image) in [(17, "asked"), (15, "running")] {
+            let status = json!({"version": "17.4", "effective": {"image": "running"}});
+            let source = json!({"spec": {"version": asked, "image": "asked"}, "status": status});
+            assert_eq!(build_spec(&source), json!({"version": 17, "image": image}));
+        }
     }
 
     #[test]
