@@ -297,7 +297,7 @@ fn a_volume_is_replaced_only_while_another_instance_serves_and_never_for_want_of
 }
 
 #[test]
-fn instances_get_the_present_agent_before_a_major_upgrade() {
+fn only_a_single_instance_gets_the_present_agent_before_a_major_upgrade() {
     let mut cluster = Cluster::new("");
     (cluster.seen.template.revision, cluster.seen.template.images) = (Some("r2".into()), vec![Some("new".into())]);
     cluster.seen.pods[0].images = vec![Some("old".into())];
@@ -305,10 +305,11 @@ fn instances_get_the_present_agent_before_a_major_upgrade() {
     let (image, image_before, rolled_before) = Default::default();
     let upgrade = PendingUpgrade { version: 18, goes_back: false, image, image_before, rolled_before };
     for _ in 0..20 {
-        let turn = cluster.round(|cluster| cluster.upgrade = Some(upgrade.clone())).changes.turn;
-        assert_eq!((turn.running, turn.waiting), (Some(Change::Rollout), vec![Change::Upgrade]));
+        cluster.round(|cluster| cluster.upgrade = Some(upgrade.clone()));
     }
-    assert_eq!(cluster.restarted, ["shop-2", "shop-1"]);
+    assert_eq!(cluster.restarted, [""; 0], "the switchover would empty the unlogged tables");
+    let turn = cluster.round(|cluster| (cluster.instances, cluster.upgrade) = (1, Some(upgrade.clone()))).changes.turn;
+    assert_eq!(turn.running, Some(Change::Rollout));
 }
 
 #[test]

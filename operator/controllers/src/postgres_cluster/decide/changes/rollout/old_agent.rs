@@ -13,10 +13,12 @@ pub(super) fn is_in_the_way(cluster: &ValidatedCluster, observed: &Observed) -> 
     is_old && (awaits_upgrade(cluster) || primary.status().is_some_and(|status| is_stuck(&status.archive)))
 }
 
-/// In a major upgrade it loses settings, and can't go on after an interruption.
+/// It can't tell what a major upgrade would lose. With replicas the user has to ask for the restart, because its switchover empties the
+/// unlogged tables.
 fn awaits_upgrade(cluster: &ValidatedCluster) -> bool {
     let phase = cluster.status.upgrade.as_ref().map(|upgrade| &upgrade.phase);
-    cluster.upgrade.as_ref().is_some_and(|pending| !pending.goes_back)
+    cluster.instances == 1
+        && cluster.upgrade.as_ref().is_some_and(|pending| !pending.goes_back)
         && !matches!(phase, Some(UpgradePhase::Refused | UpgradePhase::Failed))
 }
 
