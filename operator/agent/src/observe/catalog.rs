@@ -25,6 +25,8 @@ use crate::{
 
 /// The catalogs are looked at this often at most: somebody may have mended or changed something.
 const LOOK_EVERY: Duration = Duration::from_secs(300);
+/// The same while the indexes don't fit, so that the end of their repair soon lets a rollout go on.
+const LOOK_SOON: Duration = Duration::from_secs(30);
 /// Whether it is time for a look is asked this often.
 const TICK: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -62,7 +64,10 @@ pub async fn keep_looking(agent: Arc<Agent>) {
         }
         // A promotion does not restart the server.
         let generation = (agent.server.postgres.generation(), status.is_primary);
-        if looked.is_some_and(|(of, at)| of == generation && at.elapsed() < LOOK_EVERY) {
+        let differs =
+            status.stale_collations.iter().flatten().next().is_some() || status.health.other_processor.is_some();
+        let pause = if differs { LOOK_SOON } else { LOOK_EVERY };
+        if looked.is_some_and(|(of, at)| of == generation && at.elapsed() < pause) {
             continue;
         }
         looked = Some((generation, Instant::now()));

@@ -31,6 +31,7 @@ pub(crate) mod priority;
 pub mod probe;
 pub mod process;
 pub mod processor;
+pub mod reindex;
 pub mod remote;
 pub(crate) mod requirement;
 pub mod reserved;

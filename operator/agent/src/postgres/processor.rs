@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pgherd_core::{
     agent_api::REPLICATION_ROLE,
-    postgres::processor::{OtherProcessor, ProcessorVerdict, SETTING, SEVERAL_KINDS, decide_processor, render_forget},
+    postgres::processor::{OtherProcessor, ProcessorVerdict, SETTING, decide_processor, render_forget},
 };
 
 use super::{
@@ -29,7 +29,7 @@ pub fn name_own() -> &'static str {
     }
 }
 
-/// Returns the difference, if there is one. Only a primary changes the record.
+/// Returns the difference, if there is one. Only a primary changes the record, and [`super::reindex`] repairs a difference.
 pub async fn check(layout: &Layout, own: &'static str) -> Result<Option<OtherProcessor>, SqlError> {
     let session = Session::connect_own(layout, "postgres", TIMEOUT).await?;
     let mut databases = Vec::new();
@@ -40,16 +40,24 @@ pub async fn check(layout: &Layout, own: &'static str) -> Result<Option<OtherPro
     }
     let Some(row) = session.query(RECORD, &[&REPLICATION_ROLE, &SETTING]).await?.pop() else { return Ok(None) };
     let (is_standby, major): (bool, i32) = (row.get(0), row.get(1));
-    let record = |kind| format!("ALTER ROLE {REPLICATION_ROLE} SET {SETTING} = '{kind}'");
-    let (change, other) = match decide_processor(row.get(2), own, major.unsigned_abs(), databases) {
-        // Each write into such an index depends on the processor, so moving back repairs nothing.
-        ProcessorVerdict::Differs(other) if !is_standby && other.made_on != SEVERAL_KINDS => {
-            (record(SEVERAL_KINDS), Some(OtherProcessor { made_on: SEVERAL_KINDS.to_owned(), ..other }))
-        }
+    match decide_processor(row.get(2), own, major.unsigned_abs(), databases) {
         ProcessorVerdict::Differs(other) => return Ok(Some(other)),
-        ProcessorVerdict::Record if !is_standby => (record(own), None),
-        ProcessorVerdict::Forget if !is_standby => (render_forget(), None),
-        _ => return Ok(None),
-    };
-    session.execute(&format!("SET synchronous_commit = local; {change}")).await.map(|()| other)
+        ProcessorVerdict::Record if !is_standby => record(&session, own).await?,
+        ProcessorVerdict::Forget if !is_standby => change(&session, &render_forget()).await?,
+        _ => {}
+    }
+    Ok(None)
+}
+
+/// The kind that has built the trigram indexes, if the cluster has a record of it.
+pub(super) async fn observe_record(session: &Session) -> Result<Option<String>, SqlError> {
+    Ok(session.query(RECORD, &[&REPLICATION_ROLE, &SETTING]).await?.first().and_then(|row| row.get(2)))
+}
+
+pub(super) async fn record(session: &Session, kind: &str) -> Result<(), SqlError> {
+    change(session, &format!("ALTER ROLE {REPLICATION_ROLE} SET {SETTING} = '{kind}'")).await
+}
+
+async fn change(session: &Session, statement: &str) -> Result<(), SqlError> {
+    session.execute(&format!("SET synchronous_commit = local; {statement}")).await
 }

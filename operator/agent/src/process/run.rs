@@ -54,6 +54,7 @@ use crate::{
     steps::{
         bootstrap::show_recovery,
         catch_up::OwnArchive,
+        reindex,
         standby::{departure, source_server, token},
         stop,
     },
@@ -222,6 +223,7 @@ fn start_other_tasks(agent: &Arc<Agent>, certificates: watch::Receiver<u64>) -> 
     tasks.keep("source-link", agent, source_server::link::keep_linked);
     tasks.keep("take-over-checks", agent, source_server::readiness::keep_checking);
     tasks.keep("catalog", agent, catalog::keep_looking);
+    tasks.keep("reindex", agent, reindex::keep_repairing);
     tasks.keep("health", agent, health::keep_checking);
     tasks.keep("load-history", agent, load::saving::keep_saving);
     tasks.keep("load-socket", agent, load::socket::serve);

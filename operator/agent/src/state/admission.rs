@@ -1,6 +1,5 @@
 //! Whether clients are let in, for each start of the server. Once they are, it stays so until the server is started anew.
 
-use pgherd_core::cluster::{admission::admits_at_once, register::Register};
 use tokio::sync::watch;
 
 use crate::base::clock::Boottime;
@@ -42,12 +41,12 @@ impl Default for Admission {
 
 impl Admission {
     /// Begins for this start of the server: open where nothing is to be waited for. Changes nothing when it has begun already.
-    pub fn begin(&self, generation: u64, register: &Register) {
-        let stage = if admits_at_once(register) { Stage::Open } else { Stage::Closed };
+    pub fn begin(&self, generation: u64, opens_at_once: impl FnOnce() -> bool) {
         let waits_for = "clients are let in once PostgreSQL has ended its recovery".to_owned();
         self.entry.send_if_modified(|entry| {
             let new = entry.as_ref().is_none_or(|entry| entry.generation != generation);
             if new {
+                let stage = if opens_at_once() { Stage::Open } else { Stage::Closed };
                 *entry = Some(Entry { generation, stage, since: Boottime::now(), waits_for });
             }
             new

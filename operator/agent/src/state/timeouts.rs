@@ -17,6 +17,10 @@ pub struct Timeouts {
     pub missing_wal: Duration,
     /// In a pod that ends, PostgreSQL must be down within this time. All time counts, because the kubelet does not wait.
     pub pod_end: Duration,
+    /// Restored data in another sort order stays closed for at most so long while its unique indexes are rebuilt.
+    pub new_data_indexes: Duration,
+    /// The same for a cluster that gets another image, whose clients are waiting.
+    pub other_image_indexes: Duration,
 }
 
 impl Default for Timeouts {
@@ -26,6 +30,8 @@ impl Default for Timeouts {
             checkpoint: Duration::from_secs(20),
             missing_wal: Duration::from_secs(60),
             pod_end: Duration::from_secs(GRACE_PERIOD_SECONDS.into()).saturating_sub(AFTER_THE_STOP),
+            new_data_indexes: Duration::from_secs(300),
+            other_image_indexes: Duration::from_secs(30),
         }
     }
 }

@@ -6,7 +6,6 @@ use std::{collections::BTreeSet, time::Duration};
 use pgherd_core::{
     agent_api::{Phase, Standby},
     cluster::{
-        admission::admits_at_once,
         quorum::synchronous_standby_names,
         register::{MemberId, Register, Term},
     },
@@ -29,7 +28,10 @@ use crate::{
         error::StepError,
         server::{QuorumProgress, Server},
     },
-    tenure::{admission::former_primary, keep::renew},
+    tenure::{
+        admission::{former_primary, indexes::opens_at_once},
+        keep::renew,
+    },
     volume::{is_wal_volume_scarce, local_state::LocalState},
 };
 
@@ -57,9 +59,10 @@ pub async fn start(agent: &Agent, register: &Register) -> Result<(), StepError> 
     agent.lease.lead(&pass, Boottime::now().plus_millis(RECOVERY_TIMEOUT_MS));
     former_primary::note_leading(&agent.layout)?;
     note_quorum(&agent.server, register);
-    let role = primary_role(register, admits_at_once(register));
+    let is_open = opens_at_once(agent, register);
+    let role = primary_role(register, is_open);
     agent.server.postgres.start(&role).await?;
-    agent.server.admission.begin(agent.server.postgres.generation(), register);
+    agent.server.admission.begin(agent.server.postgres.generation(), || is_open);
     agent.server.set_role(Some(role));
     agent.board.set_phase(Phase::Starting, "PostgreSQL starts as primary");
     Ok(())
@@ -99,7 +102,7 @@ pub async fn keep(agent: &Agent, register: &Register) -> Result<(), StepError> {
         agent.lease.lead(&pass, Boottime(0));
     }
     let (generation, admission) = (agent.server.postgres.generation(), &agent.server.admission);
-    admission.begin(generation, register);
+    admission.begin(generation, || opens_at_once(agent, register));
     // Read once: what passes right now is written at the next turn, which it has asked for.
     let admits = admission.admits(generation);
     apply_settings(agent, register, admits).await?;

@@ -23,6 +23,7 @@ mod own_access;
 pub mod promote;
 pub mod rebuild;
 mod recycled_wal;
+pub mod reindex;
 pub mod rejoin;
 mod relink;
 pub mod replace;

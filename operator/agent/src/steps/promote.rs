@@ -27,7 +27,10 @@ use crate::{
         sql::SqlError,
     },
     state::{agent::Agent, error::StepError, status},
-    tenure::{admission::former_primary, keep::renew},
+    tenure::{
+        admission::{former_primary, indexes::opens_at_once},
+        keep::renew,
+    },
 };
 
 /// One wait for the end of the recovery. After it the step is repeated, and PostgreSQL goes on meanwhile.
@@ -53,7 +56,7 @@ pub async fn promote(agent: &Agent, register: &Register) -> Result<(), StepError
     let names = synchronous_standby_names(register.quorum_to_apply(), register.term);
     let session = close_standby(agent, &names).await?;
     let (admission, generation) = (&agent.server.admission, session.generation());
-    admission.begin(generation, register);
+    admission.begin(generation, || opens_at_once(agent, register));
     // At once, so that the replicas that come to follow are not among the sessions that are waited for.
     let end_clients = async {
         if !admission.admits(generation) {

@@ -1,11 +1,14 @@
 //! The primary names databases whose text was sorted by another version of their collation, and roles whose commits wait for nobody.
 
+mod reindex;
+mod running;
+mod shop;
+
 use pgherd_agent::{
     lease::store::MemoryRegister,
     observe::catalog::{observe, observe_sort_orders},
     postgres::processor,
 };
-use pgherd_core::postgres::processor::render_forget;
 
 use crate::support::{
     Cluster,
@@ -77,10 +80,6 @@ async fn another_kind_of_processor_is_named_only_while_it_has_trigram_indexes_th
 
     session.execute("CREATE INDEX ON public.t USING gist (name public.gist_trgm_ops)").await.unwrap();
     assert_eq!((on(own).await, on(other).await), (None, Some(vec!["app".to_owned()])));
-
-    assert!(on(own).await.is_some(), "the other kind has been the primary, and may have written into the index");
-    session.execute(&render_forget()).await.unwrap();
-    assert_eq!(on(own).await, None, "the user has followed the advice");
 
     session.execute("DROP TABLE public.t").await.unwrap();
     assert_eq!(on(other).await, None);

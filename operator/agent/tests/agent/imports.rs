@@ -23,14 +23,14 @@ use crate::support::{
 };
 
 /// A server as somebody else runs it; stopped when dropped.
-struct Source {
+pub(crate) struct Source {
     data: PathBuf,
     root: PathBuf,
     port: u16,
 }
 
 impl Source {
-    fn create(root: &Path, segment_megabytes: u32) -> Self {
+    pub(crate) fn create(root: &Path, segment_megabytes: u32) -> Self {
         let source = Self { data: root.join("source"), root: root.to_owned(), port: free_port() };
         let segments = format!("--wal-segsize={segment_megabytes}");
         source.run("initdb", &["--no-sync", "--auth=trust", "--username=postgres", &segments]);
@@ -45,13 +45,13 @@ impl Source {
         assert!(status.unwrap().success(), "{program} {args:?}");
     }
 
-    async fn sql(&self, database: &str, statement: &str) {
+    pub(crate) async fn sql(&self, database: &str, statement: &str) {
         let session = Session::connect(&self.root, self.port, database, Duration::from_secs(30)).await.unwrap();
         session.execute(statement).await.unwrap();
     }
 
     /// What `pg_basebackup --format=tar --wal-method=fetch --pgdata=-` writes; the server is gone afterwards.
-    fn into_tar(self) -> Vec<u8> {
+    pub(crate) fn into_tar(self) -> Vec<u8> {
         self.into_tar_with(&[])
     }
 
@@ -105,6 +105,10 @@ async fn a_source_with_large_segments_and_a_subscription_becomes_a_cluster_that_
     let reason = new.agent.board.status().source.unwrap().reason;
     assert!(reason.ends_with("its 1 enabled subscriptions are disabled: postgres.the orders"), "{reason}");
     assert_eq!(ask(&new, "SELECT subenabled::text FROM pg_subscription").await, "false");
+    // With its slot, this would connect to the publisher to drop that slot.
+    assert_eq!(ask(&new, "SELECT count(subslotname)::text FROM pg_subscription").await, "0");
+    let unsubscribe = "SET synchronous_commit = local; DROP SUBSCRIPTION \"the orders\"";
+    session(&new, "postgres").await.execute(unsubscribe).await.unwrap();
     assert_ne!(ask(&new, "SHOW max_logical_replication_workers").await, "0");
     assert_eq!(
         ask(&new, "SELECT name FROM pg_settings WHERE name = 'wal_segment_size' AND setting = '67108864'").await,

@@ -16,6 +16,7 @@ use crate::{
         own_database::ensure_own_database,
         probe::Sample,
         process::{ProcessState, StopMode},
+        reindex::mark::Occasion,
         sql::{SUPERUSER, SqlError},
     },
     state::{
@@ -24,8 +25,9 @@ use crate::{
     },
     steps::{
         download::discard,
-        subscriptions::{disable_subscriptions, warn_of_subscriptions},
+        subscriptions::{detach_slots, disable_subscriptions, warn_of_subscriptions},
     },
+    tenure::admission::indexes::prepare_indexes,
     volume::{
         folders::surely_exists,
         marker,
@@ -180,6 +182,7 @@ async fn finish(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Resu
 
 pub(crate) async fn look_after(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Result<Recovered, SqlError> {
     let is_new = ensure_own_database(&agent.layout).await?;
+    prepare_indexes(agent, Occasion::NewData, agent.timeouts.new_data_indexes).await;
     let mut followed = [clear_restored(agent).await?, find_half_dropped(agent).await?].concat();
     followed.extend(is_new.then(|| "the database postgres was missing, so pgherd created it".to_owned()));
     if kind == RecoveryKind::Resume {
@@ -189,6 +192,10 @@ pub(crate) async fn look_after(agent: &Agent, source: &SourceFiles, kind: Recove
         return Ok(Recovered { differences: followed, ..Recovered::default() });
     }
     let disabled = disable_subscriptions(&agent.layout).await?;
+    // A promoted standby takes its source's place, and with it the slots.
+    if agent.config().standby.is_none() {
+        followed.extend(detach_slots(&agent.layout).await?);
+    }
     // The data is good without this.
     let differences = find_differences(agent, source).await.unwrap_or_else(|error| {
         tracing::warn!(error = %error, "failed to compare the settings with those of the server that the data came from");

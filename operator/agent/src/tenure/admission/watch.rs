@@ -6,11 +6,16 @@ use std::{sync::Arc, time::Duration};
 use pgherd_core::{cluster::admission::decide_admission, postgres::lsn::Lsn};
 use tokio::time::sleep;
 
+use super::indexes::prepare_indexes;
 use crate::{
     base::clock::{Boottime, poll_pause},
     postgres::{
         interface::{LocalSession, TIMEOUT},
         probe::Replication,
+        reindex::{
+            image::{Image, observe_image},
+            mark::Occasion,
+        },
         sql::SqlError,
     },
     state::{
@@ -47,9 +52,14 @@ async fn watch_voters(agent: &Agent, entry: &Entry) {
     let mut ended_at: Option<Lsn> = None;
     while admission.stage(generation) == Stage::Closed && agent.server.postgres.generation() == generation {
         let looked = look(agent, &mut session).await;
-        if let Ok(Some(seen)) = &looked {
+        if let (Ok(Some(seen)), None) = (&looked, ended_at) {
             // Taken at the first look after the recovery: nobody but pgherd has been let in since.
-            ended_at.get_or_insert(seen.flushed);
+            ended_at = Some(seen.flushed);
+            if observe_image(&agent.layout.pgdata) == Image::Other {
+                admission.note_waiting(generation, "clients are let in once the indexes fit the new image".to_owned());
+                prepare_indexes(agent, Occasion::OtherImage, agent.timeouts.other_image_indexes).await;
+                continue;
+            }
         }
         let waited = Boottime::now().since(entry.since);
         let pause = match looked {

@@ -92,7 +92,7 @@ async fn obstacles_block_a_planned_promotion_until_they_are_removed_or_accepted(
     old.sql("DROP DATABASE abroad");
     old.sql(
         "ALTER ROLE app PASSWORD 'it''s \\ secret'; DROP EXTENSION rare; ALTER COLLATION \"und-x-icu\" REFRESH VERSION; \
-         UPDATE pg_statistic SET stacoll1 = 100 WHERE starelid = 'words'::regclass",
+         CREATE UNIQUE INDEX by_word ON words (plain); UPDATE pg_statistic SET stacoll1 = 100 WHERE starelid = 'words'::regclass",
     );
     wait_obstacles(&one, &["differ: the values of public.words.sorted in postgres"]).await;
     let stop = old.stop();
@@ -101,7 +101,11 @@ async fn obstacles_block_a_planned_promotion_until_they_are_removed_or_accepted(
     let server = site.cluster.config.standby.as_mut().unwrap().server.as_mut().unwrap();
     server.accepted_sort_order = one.agent.board.status().system_id;
     let report = site.take_over(&[&one], stop).await.agent.board.status().source.unwrap();
-    assert!(report.differences.iter().any(|it| it.contains("run REINDEX")), "{report:?}");
+    assert!(report.differences.iter().any(|it| it.contains("the promotion rebuilds indexes")), "{report:?}");
+    assert_eq!(
+        one.psql("postgres", "SELECT pg_relation_filenode('public.by_word') = 'public.by_word'::regclass").await,
+        "f"
+    );
     one.terminate().await;
 }
 

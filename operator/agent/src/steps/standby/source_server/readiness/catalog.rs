@@ -96,13 +96,13 @@ fn report_sort_orders(agent: &Agent, orders: &[String], found: &mut Readiness) {
     if agent.config().source_server().is_some_and(|server| server.accepted_sort_order.as_ref() == Some(&system_id)) {
         return tell(
             &mut found.differences,
-            "text may sort differently here, so run REINDEX before clients write",
+            "text may sort differently here, so the promotion rebuilds indexes",
             orders,
         );
     }
     let what = format!(
         "the image may sort text differently from the source, so indexes can miss rows and accept duplicates. Use an image with the source's \
-         operating system, or spec.migration. If you will run REINDEX before clients write, annotate the cluster with \
+         operating system, or spec.migration. To have the promotion rebuild them, which makes it longer, annotate the cluster with \
          pgherd.dev/accept-sort-order={system_id}. These differ"
     );
     tell(&mut found.obstacles, &what, orders);
