@@ -266,12 +266,12 @@ impl Round<'_> {
             {
                 return Some(format!(
                     "a replica runs on another kind of processor than the one that built the indexes of database {stale}. Move all \
-                     instances to one kind. To go on anyway, annotate pgherd.dev/switchover=any, and then run REINDEX DATABASE"
+                     instances to one kind. To go on anyway, annotate pgherd.dev/switchover=any, and the new primary rebuilds them"
                 ));
             }
             return Some(format!(
-                "the new image sorts text otherwise than the indexes were built, of database {stale}: queries would miss rows until REINDEX \
-                 DATABASE. To go on, annotate pgherd.dev/switchover=any; else set the image back"
+                "the new image sorts text otherwise than the indexes were built, of database {stale}: queries would be slow until pgherd \
+                 has rebuilt them. To go on, annotate pgherd.dev/switchover=any; else set the image back"
             ));
         }
         if is_asked_for(status) || is_broken {

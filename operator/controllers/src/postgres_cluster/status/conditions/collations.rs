@@ -1,6 +1,9 @@
 //! The condition `CollationsCurrent`.
 
-use pgherd_core::postgres::processor::{OtherProcessor, SEVERAL_KINDS, render_forget};
+use pgherd_core::{
+    agent_api::{IndexRepair, InstanceStatus},
+    postgres::processor::{OtherProcessor, SEVERAL_KINDS, render_forget},
+};
 use pgherd_crds::{Reason, v1alpha1::conditions::COLLATIONS_CURRENT};
 
 use super::{Draft, StatusInput, name_some};
@@ -14,24 +17,76 @@ const RECORD: &str = "UPDATE pg_database SET datcollversion = pg_database_collat
 /// None where nothing is known to differ: it is worth no line then.
 pub(super) fn collations_current(input: &StatusInput<'_>) -> Option<Draft> {
     let primary = input.holder_status().filter(|status| status.is_primary);
-    let Some(stale) = primary.and_then(|primary| primary.stale_collations.as_ref()) else {
-        let known = input.published(COLLATIONS_CURRENT)?;
-        return Some(Draft::kept(known));
-    };
-    let named = name_some(stale);
-    let of_image = (!stale.is_empty()).then(|| {
-        let refresh = if stale.iter().any(|database| database.contains("no version")) { RECORD } else { REFRESH };
-        let fix = format!("REINDEX DATABASE, then {refresh}");
-        let message = format!("the image sorts text differently than when the indexes of {named} were made, so queries may miss rows: run {fix}");
-        Draft::new(COLLATIONS_CURRENT, Status::False, Reason::ReindexNeeded, message)
+    // The outer None means that the primary has not looked yet.
+    let of_primary = primary.and_then(|primary| match &primary.health.indexes {
+        Some(report) => report.repair.as_ref().map(describe_repair),
+        None => primary.stale_collations.as_deref().map(advise_reindex),
     });
-    of_image.or_else(|| describe_other_processor(input))
+    // A standby cluster has no primary, so only its replicas can tell.
+    let is_following =
+        input.observed.pods.iter().filter_map(|pod| pod.status()).any(|it| it.follower.is_some() && it.postgres_up);
+    if of_primary.is_none() && (primary.is_some() || !is_following) {
+        return input.published(COLLATIONS_CURRENT).map(Draft::kept);
+    }
+    let found =
+        of_primary.flatten().or_else(|| input.observed.pods.iter().find_map(|pod| describe_instance(pod.status()?)));
+    found.map(|(reason, message)| Draft::new(COLLATIONS_CURRENT, Status::False, reason, message))
+}
+
+fn describe_repair(repair: &IndexRepair) -> Option<(Reason, String)> {
+    let IndexRepair { databases, invalid, in_use, unenforced, partitions, problems } = repair;
+    if databases.is_empty() && problems.is_empty() {
+        return None;
+    }
+    let mut sentences = problems.clone();
+    if problems.is_empty() {
+        let named = name_some(databases);
+        sentences.push(format!("pgherd rebuilds the indexes of {named} for this image's sort order and processor"));
+    }
+    sentences.extend(
+        (*invalid > 0).then(|| format!("queries and pg_dump ignore {invalid} of the indexes until they are rebuilt")),
+    );
+    sentences.extend(
+        (*in_use > 0)
+            .then(|| format!("queries still use {in_use} of the indexes, and may miss rows until they are rebuilt")),
+    );
+    for (names, what) in
+        [(unenforced, "these may let duplicates in meanwhile"), (partitions, "these partitions are not checked yet")]
+    {
+        let is_untold = |name: &&String| !problems.iter().any(|problem| problem.contains(&format!(" {name} ")));
+        let untold: Vec<String> = names.iter().filter(is_untold).cloned().collect();
+        sentences.extend((!untold.is_empty()).then(|| format!("{what}: {}", name_some(&untold))));
+    }
+    Some((if problems.is_empty() { Reason::Reindexing } else { Reason::ReindexNeeded }, sentences.join("; ")))
 }
 
 /// A replica counts too, because clients read from it.
-fn describe_other_processor(input: &StatusInput<'_>) -> Option<Draft> {
-    let (pod, OtherProcessor { made_on, now, databases }) =
-        input.observed.pods.iter().find_map(|pod| Some((&pod.name, pod.status()?.health.other_processor.as_ref()?)))?;
+fn describe_instance(status: &InstanceStatus) -> Option<(Reason, String)> {
+    let Some(report) = &status.health.indexes else {
+        return status.health.other_processor.as_ref().map(|other| advise_one_processor(&status.pod, other));
+    };
+    let message = format!(
+        "{} has another sort order or kind of processor than the one that built the indexes of {}, so its queries may miss rows. Give \
+         it the image and the processor of the primary, or make it the primary, which then rebuilds them",
+        status.pod,
+        name_some(&report.unfitting_databases)
+    );
+    (!report.unfitting_databases.is_empty()).then_some((Reason::ReindexNeeded, message))
+}
+
+/// An agent up to 0.11.0 leaves the work to the user.
+fn advise_reindex(stale: &[String]) -> Option<(Reason, String)> {
+    let refresh = if stale.iter().any(|database| database.contains("no version")) { RECORD } else { REFRESH };
+    let message = format!(
+        "the image sorts text differently than when the indexes of {} were made, so queries may miss rows: run REINDEX DATABASE, \
+         then {refresh}",
+        name_some(stale)
+    );
+    (!stale.is_empty()).then_some((Reason::ReindexNeeded, message))
+}
+
+/// The same for its trigram indexes.
+fn advise_one_processor(pod: &str, OtherProcessor { made_on, now, databases }: &OtherProcessor) -> (Reason, String) {
     let when = if made_on == SEVERAL_KINDS { "After that".to_owned() } else { format!("If that is {now}") };
     let message = format!(
         "{pod} runs on {now}, but the trigram indexes of {} were made on {made_on}, so queries may miss rows. Move all instances \
@@ -39,5 +94,5 @@ fn describe_other_processor(input: &StatusInput<'_>) -> Option<Draft> {
         name_some(databases),
         render_forget()
     );
-    Some(Draft::new(COLLATIONS_CURRENT, Status::False, Reason::ReindexNeeded, message))
+    (Reason::ReindexNeeded, message)
 }

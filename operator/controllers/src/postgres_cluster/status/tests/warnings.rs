@@ -1,5 +1,7 @@
 //! Settings without effect, and a migration that keeps failing, ask for attention.
 
+mod indexes;
+
 use pgherd_core::agent_api::HbaEntry;
 
 use super::*;
