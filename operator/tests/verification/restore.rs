@@ -156,6 +156,26 @@ async fn a_broken_index_is_found_by_pg_amcheck() {
     assert!(reason == "AmcheckFailed" && error.contains("broken"), "{reason}: {error}");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_index_of_another_sort_order_is_neither_taken_for_damage_nor_used() {
+    let dir = workspace();
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
+    server.sql("CREATE DATABASE app TEMPLATE template0 ENCODING 'UTF8'");
+    // The index is built in byte order, and is then declared to have another one.
+    let fill = "CREATE TABLE goods AS SELECT chr(n) COLLATE \"C\" AS name FROM generate_series(65, 122) n; CREATE INDEX by_name ON goods (name); \
+        CREATE COLLATION other (provider = icu, locale = 'und', version = '0.1'); \
+        UPDATE pg_attribute SET attcollation = 'other'::regcollation WHERE attrelid IN ('goods'::regclass, 'by_name'::regclass) AND attnum = 1; \
+        UPDATE pg_index SET indcollation = 'other'::regcollation::oid::text::oidvector WHERE indrelid = 'goods'::regclass; \
+        ALTER DATABASE app SET enable_seqscan = off";
+    sql_in_app(&server, fill);
+    let finds_all =
+        "SELECT bool_and((SELECT count(*) FROM public.goods WHERE name = chr(n)) = 1) FROM generate_series(65, 122) n";
+    assert_eq!(sql_in_app(&server, finds_all), "f");
+    let store = minio.store().await;
+    let (location, _) = take(&server, &store, minio.location()).await;
+    assert_eq!(try_it(&store, &location, &[finds_all]).await.unwrap().amcheck, Amcheck::Passed);
+}
+
 /// A backup of a server that has no database postgres any more, with its WAL.
 async fn take_without_postgres(server: &Postgres, store: &ObjectStore, location: ClusterLocation) -> BackupLocation {
     let (sender, _receiver) = watch::channel(BackupProgress::default());

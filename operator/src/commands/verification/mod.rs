@@ -225,6 +225,7 @@ async fn verify_held(store: &ObjectStore, trial: &Trial, cancel: CancellationTok
     let began = Instant::now();
     let (restored, (replayed, amcheck)) =
         restore_and_start(store, trial, cancel.clone(), async |server, _, replayed| {
+            server.invalidate_unfitting_indexes().await?;
             let amcheck = server.check_relations().await?;
             check_statements(trial, server).await?;
             Ok((replayed, amcheck))

@@ -14,6 +14,10 @@ use std::{
 use pgherd_agent::postgres::{
     binaries::{Binaries, ProgramError},
     extensions,
+    reindex::{
+        Socket,
+        mark::{Occasion, mark_all},
+    },
     sql::{SUPERUSER, Session, SqlError},
 };
 use pgherd_backup::{memory::observe_memory_limit, replication::settings::observe_superuser};
@@ -229,6 +233,17 @@ impl ScratchServer {
             session.execute(&format!("ROLLBACK PREPARED {}", quote_literal(row.get(1)))).await?;
         }
         Ok(())
+    }
+
+    /// Makes the indexes of another sort order invalid, as a real restore does. pg_amcheck would take them for damage, and the user's
+    /// statements would miss rows. A test needs no rebuild.
+    pub(super) async fn invalidate_unfitting_indexes(&self) -> Result<(), SqlError> {
+        let socket = Socket { folder: &self.trial.sockets, port: PORT };
+        let marked = mark_all(socket, &self.session().await?, Occasion::NewData).await?;
+        if !marked.databases.is_empty() {
+            tracing::warn!(databases = ?marked.databases, "the indexes that were built in another sort order are not checked");
+        }
+        marked.failures.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
     }
 
     /// pg_amcheck over all databases, where the image has it.
