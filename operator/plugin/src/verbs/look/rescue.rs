@@ -8,6 +8,7 @@
 pub(super) mod archive;
 pub(super) mod catalog;
 pub(super) mod checks;
+mod indexes;
 pub(super) mod restore;
 pub(super) mod selection;
 pub(super) mod sql;
@@ -22,6 +23,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::process::Child;
 
+use self::catalog::Catalog;
 use crate::{
     error::{Error, Result},
     exec::{EXEC, Instance, Server, name_own_connection},
@@ -47,6 +49,12 @@ pub(super) struct Rescue<'a, S> {
 impl<'a, S: Server> Rescue<'a, S> {
     pub(super) fn new(prefix: &str, from: &'a S, into: &'a S, progress: Progress<'a>) -> Self {
         Self { from, later: None, into, progress, name: format!("{prefix}{}", Timestamp::now().as_microsecond()) }
+    }
+
+    /// The objects of a database in the restored copy.
+    pub(super) async fn observe_past(&self, database: &str) -> Result<Catalog> {
+        indexes::await_indexes(self.from, database, self.progress).await?;
+        Catalog::observe(self.from, database).await
     }
 
     pub(super) fn name_connection(&self, database: &str) -> String {

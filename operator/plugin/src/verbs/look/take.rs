@@ -89,7 +89,7 @@ impl Take {
         let target: Destination = ask(rescue.into, &database, script, &[("table", &json!(table).to_string())]).await?;
         plan::validate_take(&table, &target)?;
         let (past, present) =
-            tokio::try_join!(Catalog::observe(rescue.from, &database), Catalog::observe(rescue.into, &database))?;
+            tokio::try_join!(rescue.observe_past(&database), Catalog::observe(rescue.into, &database))?;
         let (comparison, schema) = (Comparison::new(&past, &present), plan::name_schema(&target));
         let taken = Taken::select(&comparison, &table, &schema)?;
         let has_namesake = target.has_table;

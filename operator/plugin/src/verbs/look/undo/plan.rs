@@ -88,7 +88,7 @@ impl Undo {
             .ok_or_else(|| Error::Refused("the database accepted no connections before this entry.".to_owned()))?;
         let in_use: Vec<&str> = now.values().map(String::as_str).collect();
         let exists = in_use.contains(&origin.as_str());
-        let past = Catalog::observe(rescue.from, origin).await?;
+        let past = rescue.observe_past(origin).await?;
         if accident.newest.kind == Kind::DatabaseDropped {
             if exists && accident.newest.has_had_undo() {
                 return Err(Error::Refused(format!(

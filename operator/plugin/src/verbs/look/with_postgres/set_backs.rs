@@ -115,6 +115,42 @@ async fn the_sessions_of_a_replica_end_once_it_has_the_new_names() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
+async fn an_index_that_the_copy_has_yet_to_rebuild_is_awaited_and_one_that_a_user_left_invalid_is_not() {
+    let site = Site::with(&format!(
+        "{SMALL_SHOP}; CREATE UNIQUE INDEX awaited ON visits (id); CREATE INDEX abandoned ON visits (id)"
+    ))
+    .await;
+    let look = open_look(&site).await;
+    let mark = "SET default_transaction_read_only = off; \
+        UPDATE pg_index SET indisvalid = false WHERE indrelid = 'visits'::regclass; CREATE ROLE pgherd_replication; \
+        SELECT format('ALTER ROLE pgherd_replication IN DATABASE shop SET pgherd.reindex = %L', \
+            json_build_object('indexes', json_build_object('awaited'::regclass::oid, ARRAY[0, 0]))) \\gexec";
+    look.run(mark).await;
+    site.live.sql("CREATE ROLE pgherd_replication");
+    let rebuild_when_awaited = |line: &str| {
+        if line.contains("rebuilt its indexes") {
+            run(look.client("psql").args([
+                "shop",
+                "-c",
+                "SET default_transaction_read_only = off",
+                "-c",
+                "REINDEX INDEX awaited",
+            ]));
+        }
+        Ok(())
+    };
+    let rescue = Rescue::new(PREFIX, &look, &site.live, &rebuild_when_awaited);
+    let mut plan = SetBack::prepare(&rescue, "shop").await.unwrap();
+    let loaded = plan.load(&rescue).await.unwrap();
+    plan.swap(&rescue, loaded).await.unwrap();
+    assert_eq!(
+        site.live.run("SELECT indexrelid::regclass FROM pg_index WHERE indrelid = 'visits'::regclass").await,
+        "awaited"
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
 async fn what_is_bound_to_the_database_is_refused_before_the_load_and_before_a_session_ends() {
     let mut site = Site::with(SMALL_SHOP).await;
     let look = open_look(&site).await;

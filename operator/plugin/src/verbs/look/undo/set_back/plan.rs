@@ -10,7 +10,7 @@ use crate::{
     error::{Error, Result},
     exec::Server,
     verbs::look::{
-        rescue::{Rescue, ask, catalog::Catalog, restore::Restoration},
+        rescue::{Rescue, ask, restore::Restoration},
         undo::database::{NewDatabase, list_lost_parts},
     },
 };
@@ -41,7 +41,7 @@ impl SetBack {
                 "no database {database} accepted connections at that moment. The cluster had {others}. Give another time with --to."
             ))
         })?;
-        let past = Catalog::observe(rescue.from, database).await?;
+        let past = rescue.observe_past(database).await?;
         let note = format!("The owner, grants or settings of {database} have changed since, and go back too.");
         Ok(Self {
             bytes: ask(rescue.from, database, "SELECT pg_database_size(current_database())", &[]).await?,
