@@ -57,6 +57,11 @@ pub async fn answer(agent: &Arc<Agent>, question: UpgradeQuestion) -> UpgradeAns
 }
 
 async fn check(agent: Arc<Agent>, question: UpgradeQuestion) -> UpgradeAnswer {
+    let repair = agent.board.status().health.indexes.and_then(|report| report.repair);
+    if repair.is_some_and(|repair| repair.invalid > 0) {
+        let why = "pg_upgrade would drop the indexes that are invalid until they are rebuilt: see the condition CollationsCurrent";
+        return UpgradeAnswer::Refused(why.to_owned());
+    }
     let folder = meeting_place(&agent.layout);
     // The user may take days to decide, and each rehearsal loads the primary.
     if Note::Losses.read(&folder).is_some()
@@ -77,11 +82,6 @@ async fn check(agent: Arc<Agent>, question: UpgradeQuestion) -> UpgradeAnswer {
 }
 
 async fn check_losses(agent: &Agent, question: &UpgradeQuestion) -> UpgradeAnswer {
-    let repair = agent.board.status().health.indexes.and_then(|report| report.repair);
-    if repair.is_some_and(|repair| repair.invalid > 0) {
-        let why = "pg_upgrade would drop the indexes that are invalid until they are rebuilt: see the condition CollationsCurrent";
-        return UpgradeAnswer::Refused(why.to_owned());
-    }
     let losses = match Losses::observe(agent).await {
         Ok(losses) => losses,
         Err(error) => {
