@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{postgres_cluster::LocaleProvider, shared::LocalReference};
 
-/// A role, its password and its databases. What is left out stays as it is in PostgreSQL.
+/// A role, its password and its databases. A right that you remove from it is revoked. Rights that were granted by hand stay.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RoleDefinition {
@@ -19,15 +19,15 @@ pub struct RoleDefinition {
     /// Who keeps the password in PostgreSQL. Default: `Managed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_policy: Option<PasswordPolicy>,
-    /// The role's databases. A missing database is created, with this role as its owner. Removing an entry drops
-    /// nothing.
+    /// The role's databases. A missing database is created, with this role as its owner. Removing an entry revokes what its
+    /// `access` has granted. It drops nothing, and an owner keeps its database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub databases: Option<Vec<RoleDatabase>>,
-    /// Whether it may log in. Default: true for a new role.
+    /// Whether it may log in. Default: true for a new role. Removing `true` locks only a role that was locked by hand before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<bool>,
-    /// Roles that this role is a member of. Other memberships are left as they are.
+    /// Roles that this role is a member of. Removing one ends that membership. Memberships that were granted by hand stay.
     #[x_kube(validation = Rule::new("self.all(r, !r.contains('\\n') && !r.contains('\\r'))").message("inRoles must be names without line breaks"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50), inner(length(min = 1, max = 63)))]
@@ -99,19 +99,19 @@ pub struct ClusterRole {
     /// What a PostgresRole can say as well.
     #[serde(flatten)]
     pub definition: RoleDefinition,
-    /// Whether it is a superuser.
+    /// Whether it is a superuser. Removing `true` revokes that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub superuser: Option<bool>,
-    /// Whether it may create databases.
+    /// Whether it may create databases. Removing `true` revokes that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub createdb: Option<bool>,
-    /// Whether it may create roles.
+    /// Whether it may create roles. Removing `true` revokes that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub createrole: Option<bool>,
-    /// Whether the role may open replication connections, as tools for change data capture do.
+    /// Whether the role may open replication connections, as tools for change data capture do. Removing `true` revokes that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<bool>,
-    /// Whether the role bypasses row-level security.
+    /// Whether the role bypasses row-level security. Removing `true` revokes that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bypassrls: Option<bool>,
 }
@@ -153,14 +153,17 @@ pub struct RoleDatabase {
     pub locale: Option<String>,
 }
 
-/// What the role may do in the database. `Owner`: it owns the database. `ReadOnly`: it can read all tables of another
-/// role's database, including those that the owner creates later. `ReadWrite`: it can also change their rows. On tables
+/// What the role may do in the database. `Owner`: it owns the database. `Connect`: it can connect to another role's database
+/// and gets a Secret for it, but no rights on its tables. `ReadOnly`: it can also read all tables of that
+/// database, including those that the owner creates later. `ReadWrite`: it can also change their rows. On tables
 /// of extensions and privileged roles, it gets no more rights than the database's owner has. Default: `Owner`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum DatabaseAccess {
     /// The database belongs to it.
     #[default]
     Owner,
+    /// It connects.
+    Connect,
     /// It reads.
     ReadOnly,
     /// It reads and changes rows.

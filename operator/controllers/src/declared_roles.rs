@@ -113,6 +113,7 @@ fn declare(cluster: &str, name: &str, definition: &RoleDefinition, ordinary: boo
         // Agents make the application's database from that Secret, and refuse `postgres` there.
         of_secrets.push(if name == APP { APP } else { NO_DATABASE }.to_owned());
     }
+    let (connects_to, databases) = databases.into_iter().partition(|database| database.access == Access::Connect);
     let secrets = of_secrets
         .into_iter()
         .enumerate()
@@ -134,6 +135,7 @@ fn declare(cluster: &str, name: &str, definition: &RoleDefinition, ordinary: boo
             },
             in_roles: definition.in_roles.clone().unwrap_or_default(),
             databases,
+            connects_to,
             ordinary,
         },
     }
@@ -149,6 +151,7 @@ fn declare_database(database: &RoleDatabase) -> WantedDatabase {
         name: database.name.clone(),
         access: match database.access.unwrap_or_default() {
             DatabaseAccess::Owner => Access::Owner,
+            DatabaseAccess::Connect => Access::Connect,
             DatabaseAccess::ReadOnly => Access::ReadOnly,
             DatabaseAccess::ReadWrite => Access::ReadWrite,
         },
@@ -208,6 +211,14 @@ mod tests {
         assert_eq!(secrets("{name: capture, replication: true}"), [pair("shop-capture-app", "postgres")]);
         assert_eq!(secrets("{name: app, passwordPolicy: External}"), [pair("shop-app", "app")]);
         assert_eq!(secrets("{name: team, login: false}"), []);
+    }
+
+    #[test]
+    fn a_database_that_a_role_only_connects_to_has_a_secret_and_is_hidden_from_older_agents() {
+        let web = "{name: web, databases: [{name: shop, access: Connect}, {name: own}]}";
+        assert_eq!(secrets(web)[0], ("shop-web-app".to_owned(), "shop".to_owned()));
+        let sent = serde_json::to_value(declare_cluster_role("shop", &role(web)).wanted).unwrap();
+        assert!(!sent["databases"].to_string().contains("Connect") && sent["connectsTo"][0]["name"] == "shop");
     }
 
     #[test]

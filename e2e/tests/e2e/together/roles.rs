@@ -1,5 +1,7 @@
 //! An application's own role and database, from its first start; a rotated password; a PostgresRole from another folder; a restore; plain clients.
 
+mod revoked;
+
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},

@@ -5,6 +5,8 @@ mod access;
 mod database;
 mod locale;
 mod own;
+mod record;
+mod revocation;
 mod tenants;
 
 use std::time::Duration;
@@ -17,6 +19,7 @@ use pgherd_core::postgres::{
     },
 };
 
+use self::record::Stored;
 use crate::{
     postgres::{
         requirement::Requirement,
@@ -75,37 +78,26 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
         let problems = refusal.map(|error| describe(MIGRATION_ROLE, Lack::Login, &error.into())).into_iter().collect();
         return Ok(RolesReport { problems, ..RolesReport::default() });
     }
-    let (mut problems, mut replaced) = (Vec::new(), Vec::new());
-    let mut revoked = own::revoke_members(&session, request).await?;
+    let mut report = RolesReport { revoked: own::revoke_members(&session, request).await?, ..RolesReport::default() };
+    let mut replaced = Vec::new();
     if request.is_whole_spec {
         replaced.extend(own::check_app_password(agent, &session, &request.roles).await?);
     }
+    // Without that note, no role's first record knows what was granted by hand. That must not keep applications from their roles.
+    if request.witness.is_some()
+        && let Err(error) = record::note_older_roles(&session).await
+    {
+        tracing::warn!(%error, "failed to note which roles have rights already");
+    }
     tenants::close_databases(&session, &sessions).await?;
-    // Roles first: one may be a member of another, or read its database.
-    let mut made = Vec::new();
+    replaced.extend(grant_declared(&session, &sessions, &mut report).await);
+    // Revocations come last, so that a role that now gets a right in another way is never without it.
     for role in &request.roles {
-        match make_role(&session, &sessions, role).await {
-            Ok(is_replaced) => {
-                replaced.extend(is_replaced.then(|| role.name.clone()));
-                problems.extend(warn_of_password(role));
-                made.push(role);
-            }
-            Err(refusal) => problems.push(describe(&role.name, Lack::Login, &refusal)),
-        }
+        revocation::revoke_removed(&session, &sessions, role, &mut report).await?;
     }
-    for role in &made {
-        for group in &role.in_roles {
-            let refusal = join(&session, &sessions, role, group).await.err();
-            problems.extend(refusal.map(|refusal| describe(&role.name, Lack::Part, &refusal)));
-        }
-    }
-    for access in [true, false] {
-        for role in &made {
-            let databases = role.databases.iter().filter(|database| (database.access == Access::Owner) == access);
-            for database in databases {
-                problems.extend(database::apply_database(&session, &sessions, role, database, &mut revoked).await);
-            }
-        }
+    let problems = &mut report.problems;
+    if let Some(spec) = request.witness.as_ref().filter(|_| request.is_whole_spec) {
+        problems.extend(revocation::find_remains(&session, spec, &request.roles).await?);
     }
     if request.is_whole_spec {
         problems.extend(own::find_app_problems(&session, &sessions, &request.roles).await?);
@@ -122,7 +114,38 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
             problems.push(describe(role, Lack::Login, &refusal));
         }
     }
-    Ok(RolesReport { problems, replaced: Some(replaced), revoked })
+    Ok(RolesReport { replaced: Some(replaced), ..report })
+}
+
+/// Gives the roles what they are declared with. Returns those whose passwords were replaced.
+async fn grant_declared(session: &Session, sessions: &Sessions<'_>, report: &mut RolesReport) -> Vec<String> {
+    // Roles first: one may be a member of another, or read its database.
+    let (mut made, mut replaced) = (Vec::new(), Vec::new());
+    for role in &sessions.request.roles {
+        match make_role(session, sessions, role).await {
+            Ok((stored, is_replaced)) => {
+                replaced.extend(is_replaced.then(|| role.name.clone()));
+                report.problems.extend(warn_of_password(role));
+                made.push((role, stored));
+            }
+            Err(refusal) => report.problems.push(describe(&role.name, Lack::Login, &refusal)),
+        }
+    }
+    for (role, _) in &made {
+        for group in &role.in_roles {
+            let refusal = join(session, sessions, role, group).await.err();
+            report.problems.extend(refusal.map(|refusal| describe(&role.name, Lack::Part, &refusal)));
+        }
+    }
+    for access in [true, false] {
+        for (role, stored) in &mut made {
+            for database in role.list_databases().filter(|database| (database.access == Access::Owner) == access) {
+                let problems = database::apply_database(session, sessions, (role, stored), database, report).await;
+                report.problems.extend(problems);
+            }
+        }
+    }
+    replaced
 }
 
 fn describe(role: &str, lacks: Lack, refusal: &Refusal) -> RoleProblem {
@@ -167,8 +190,8 @@ impl Sessions<'_> {
     }
 }
 
-/// True where its password was replaced.
-async fn make_role(session: &Session, sessions: &Sessions<'_>, role: &WantedRole) -> Result<bool, Refusal> {
+/// Returns its record, and whether its password was replaced.
+async fn make_role(session: &Session, sessions: &Sessions<'_>, role: &WantedRole) -> Result<(Stored, bool), Refusal> {
     if let Some(why) = why_reserved(&role.name) {
         return Err(Refusal::Rule(format!("the role \"{}\" can't be made: {why}", role.name)));
     }
@@ -176,7 +199,8 @@ async fn make_role(session: &Session, sessions: &Sessions<'_>, role: &WantedRole
         refuse_power(session, role, has_role(session, &role.name).await?).await?;
     }
     tenants::claim_role(session, sessions, role).await?;
-    Ok(put_role(session, role).await?)
+    let stored = Stored::declare(session, sessions.request.witness.as_ref(), role).await?;
+    Ok((stored, put_role(session, role).await?))
 }
 
 /// The group is checked again, because another namespace may have created it since the role was made.

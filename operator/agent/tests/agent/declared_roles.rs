@@ -2,6 +2,8 @@
 
 mod client_ca;
 mod problems;
+mod revoked;
+mod revoked_access;
 mod tenants;
 mod unchanged;
 
@@ -189,6 +191,9 @@ async fn access_gives_no_more_than_the_owner_has_and_takes_back_what_is_more() {
         CREATE TABLE own (id serial); ALTER TABLE own OWNER TO app; CREATE TABLE tools (); ALTER TABLE tools OWNER TO tool; \
         CREATE TABLE audit (id serial); CREATE TABLE rates (); GRANT SELECT ON rates TO app; CREATE SCHEMA hidden; \
         CREATE TABLE jobs (); ALTER TABLE jobs OWNER TO tool; ALTER EXTENSION plpgsql ADD TABLE jobs; \
+        ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT USAGE ON SCHEMAS TO early; \
+        ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT SELECT, INSERT, UPDATE, DELETE ON TABLES TO early; \
+        ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT ALL ON SEQUENCES TO early; \
         GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO early; \
         GRANT ALL ON ALL SEQUENCES IN SCHEMA public TO early; GRANT USAGE ON SCHEMA hidden TO early";
     let inside = run(&primary, "app", objects).await;

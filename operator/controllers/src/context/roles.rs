@@ -92,8 +92,10 @@ impl RolesBook {
 
     /// What the agent said to the very same question, if that was lately and all was done.
     pub(crate) fn answered(&self, uid: &str, primary: &Primary, digest: &[u8], now: Now) -> Option<Vec<RoleProblem>> {
+        // Rights that remain are revoked by SQL, and the status should follow soon.
+        let is_settled = |problem: &RoleProblem| problem.is_warning() && problem.last_declarer.is_none();
         let asked = self.read(uid, |known| known.asked.clone()).filter(|asked| {
-            asked.primary == *primary && asked.digest == digest && asked.problems.iter().all(RoleProblem::is_warning)
+            asked.primary == *primary && asked.digest == digest && asked.problems.iter().all(is_settled)
         })?;
         (now.monotonic_ms.saturating_sub(asked.at_ms) < REPEAT_MS).then_some(asked.problems)
     }

@@ -6,7 +6,10 @@ use pgherd_core::postgres::roles::{Lack, RoleProblem, RolesReport, RolesRequest}
 use pgherd_crds::{PostgresCluster, PostgresRole, v1alpha1::conditions::PRIMARY_AVAILABLE};
 use sha2::{Digest, Sha256};
 
-use super::passwords::{Password, PasswordError, Secrets};
+use super::{
+    passwords::{Password, PasswordError, Secrets},
+    witness::find_witness,
+};
 use crate::{
     condition::Status,
     connection_secret::asks_for_pooler,
@@ -106,6 +109,10 @@ pub async fn keep_roles(
     let Some((primary, address)) = find_primary(&of_cluster.stores, cluster) else {
         return waits("the cluster has no primary at the moment");
     };
+    if request.is_whole_spec || matches!(asker, Asker::Role(_)) {
+        let Some(witness) = find_witness(cluster, uid) else { return waits("the cluster is being restored") };
+        request.witness = Some(witness);
+    }
     let primary = (primary, find_served_term(cluster));
     let mut problems = add_roles(&secrets, &declared, &mut request).await?;
     request.holds_extensions = ExtensionImages::are_rolling_out(cluster);
@@ -128,13 +135,8 @@ pub async fn keep_roles(
             publish_changes(context, cluster, &report, context.roles.is_repeated(uid, &digest)).await;
             let answered = list_problems(&request, report);
             let before = context.roles.note_answer(uid, primary, digest, now, answered.clone());
-            for problem in answered
-                .iter()
-                .filter(|problem| !before.contains(problem) && !request.ends_migration && !is_held(problem))
-            {
-                let (about, note) = (cluster.object_ref(&()), format!("{}: {}", problem.role, problem.message));
-                context.recorder.publish(&about, EventType::Warning, "RoleRefused", "KeepRoles", &note);
-            }
+            let new = answered.iter().filter(|problem| !before.contains(problem) && !request.ends_migration);
+            publish_refusals(context, cluster, new);
             answered
         }
     };
@@ -213,6 +215,13 @@ fn is_held(problem: &RoleProblem) -> bool {
     problem.lacks == Lack::ExtensionFiles
 }
 
+fn publish_refusals<'a>(context: &Context, cluster: &PostgresCluster, problems: impl Iterator<Item = &'a RoleProblem>) {
+    for problem in problems.filter(|problem| !is_held(problem) && problem.last_declarer.is_none()) {
+        let (about, note) = (cluster.object_ref(&()), format!("{}: {}", problem.role, problem.message));
+        context.recorder.publish(&about, EventType::Warning, "RoleRefused", "KeepRoles", &note);
+    }
+}
+
 /// Events for what may lock an application out.
 async fn publish_changes(context: &Context, cluster: &PostgresCluster, report: &RolesReport, is_repeated: bool) {
     let about = cluster.object_ref(&());
@@ -227,6 +236,9 @@ async fn publish_changes(context: &Context, cluster: &PostgresCluster, report: &
     }
     for note in &report.revoked {
         context.recorder.publish(&about, EventType::Warning, "RightsRevoked", "KeepRoles", note);
+    }
+    for note in &report.kept {
+        context.recorder.publish(&about, EventType::Warning, "RightsKept", "KeepRoles", note);
     }
 }
 

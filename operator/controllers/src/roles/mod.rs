@@ -9,6 +9,7 @@ mod postgres_role;
 pub(crate) mod refusal;
 mod state;
 mod tenants;
+mod witness;
 
 use std::{sync::Arc, time::Duration};
 

@@ -62,12 +62,13 @@ pub(super) async fn reconcile(
     let ca = find_ca(&context, cluster).filter(|_| !roles.is_empty());
     let kept = keep_roles(&context, cluster, Asker::Cluster(&uid), declared.clone(), request).await;
     context.roles.note_ca(&uid, ca);
-    let verdict = match kept {
+    let mut verdict = match kept {
         Err(error) if roles.is_empty() && error.is_too_early() => return Ok(Action::requeue(LOOK_AGAIN)),
         verdict => verdict.inspect_err(|error| note(Verdict::Pending(error_chain(error)), Vec::new()))?,
     };
     let mut missing_secrets = Vec::new();
-    if let Verdict::Done(problems) = &verdict {
+    if let Verdict::Done(problems) = &mut verdict {
+        problems.retain(|problem| !problem.last_declarer.as_ref().is_some_and(|uid| is_postgres_role(&context, uid)));
         // A missing Secret makes the cluster unready, and no tenant may cause that by taking a name first.
         let has_problem = |role: &&Declared| problems.iter().any(|it| it.role == role.wanted.name && !it.is_foreign);
         for role in declared.iter().filter(has_problem) {
@@ -77,4 +78,10 @@ pub(super) async fn reconcile(
     let waits = matches!(verdict, Verdict::Pending(_)) && !roles.is_empty() && expects_primary(cluster);
     note(verdict, missing_secrets);
     Ok(Action::requeue(if waits { SOON } else { LOOK_AGAIN }))
+}
+
+/// Whether a PostgresRole with this UID exists. Its role is then still declared, and its own status says what is wrong.
+fn is_postgres_role(context: &Context, uid: &str) -> bool {
+    let mut all = context.list_all().flat_map(|context| context.stores.postgres_roles.all());
+    all.any(|role| role.metadata.uid.as_deref() == Some(uid))
 }

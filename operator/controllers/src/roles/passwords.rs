@@ -206,8 +206,9 @@ pub(super) async fn find_missing_secrets(
     declared: &Declared,
 ) -> Result<Vec<String>, PasswordError> {
     let (namespace, mut missing) = (cluster.namespace().unwrap_or_default(), Vec::new());
-    for (secret, database) in declared.secrets.iter().zip(&declared.wanted.databases) {
-        if database.access == Access::Owner && read_secret(context, &namespace, &secret.name).await?.is_none() {
+    let owns = |name: &str| declared.wanted.databases.iter().any(|it| it.name == name && it.access == Access::Owner);
+    for secret in &declared.secrets {
+        if owns(&secret.database) && read_secret(context, &namespace, &secret.name).await?.is_none() {
             missing.push(secret.name.clone());
         }
     }

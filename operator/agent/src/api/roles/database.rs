@@ -3,8 +3,8 @@
 use pgherd_core::postgres::{
     quote::quote_identifier,
     roles::{
-        Access, Lack, RoleProblem, WantedDatabase, WantedExtension, WantedRole, is_reserved_database, is_superuser,
-        render_database, render_database_settings, render_extension, render_schema,
+        Access, Lack, RoleProblem, RolesReport, WantedDatabase, WantedExtension, WantedRole, is_reserved_database,
+        is_superuser, render_database, render_database_settings, render_extension, render_schema,
     },
 };
 
@@ -13,6 +13,7 @@ use super::{
     access::let_in,
     describe,
     locale::find_other_locale,
+    record::Stored,
     tenants::{close_databases, refuse_foreign_database},
 };
 use crate::postgres::{
@@ -29,12 +30,12 @@ const HAS_LIMIT: &str = "SELECT FROM pg_database WHERE datname = $1 AND datconnl
 pub(super) async fn apply_database(
     session: &Session,
     sessions: &Sessions<'_>,
-    role: &WantedRole,
+    (role, stored): (&WantedRole, &mut Stored),
     database: &WantedDatabase,
-    revoked: &mut Vec<String>,
+    report: &mut RolesReport,
 ) -> Vec<RoleProblem> {
     let name = &database.name;
-    if let Err(refusal) = make_database(session, sessions, role, database, revoked).await {
+    if let Err(refusal) = make_database(session, sessions, (role, stored), database, report).await {
         return vec![describe(&role.name, Lack::Database(name.clone()), &refusal)];
     }
     let mut refusals = fill_database(sessions, role, database).await.unwrap_or_else(|error| vec![error.into()]);
@@ -60,9 +61,9 @@ pub(super) async fn apply_database(
 async fn make_database(
     session: &Session,
     sessions: &Sessions<'_>,
-    role: &WantedRole,
+    (role, stored): (&WantedRole, &mut Stored),
     database: &WantedDatabase,
-    revoked: &mut Vec<String>,
+    report: &mut RolesReport,
 ) -> Result<(), Refusal> {
     let name = &database.name;
     if is_reserved_database(name) {
@@ -72,7 +73,7 @@ async fn make_database(
     refuse_foreign_database(session, sessions, role, (name, owner.as_deref())).await?;
     if database.access != Access::Owner {
         let owner = owner.ok_or_else(|| Refusal::Rule(format!("the database \"{name}\" does not exist yet")))?;
-        return let_in(&sessions.open(name).await?, role, database, &owner, revoked).await;
+        return let_in(&sessions.open(name).await?, role, (database, &owner), stored, report).await;
     }
     match owner {
         None => {
@@ -99,7 +100,9 @@ pub(super) fn explain_other_owner(database: &str, owner: &str, role: &str) -> St
     } else {
         format!("REASSIGN OWNED BY {from} TO {to} in it, which also hands over any other database of {from}")
     };
-    format!("the database {database} belongs to {from}: declare it with access ReadOnly or ReadWrite, or run {fix}")
+    format!(
+        "the database {database} belongs to {from}: declare it with access Connect, ReadOnly or ReadWrite, or run {fix}"
+    )
 }
 
 /// A migration keeps clients out of the follower by the connection limit.

@@ -3,7 +3,7 @@
 use pgherd_core::postgres::{
     quote::{quote_identifier, quote_literal},
     roles::{
-        WantedRole, render_role,
+        RoleAttributes, WantedRole, render_role,
         tenants::{Belonging, COMMENT_PREFIX, GROUP_PREFIX, LOCAL_GROUP, Marks, is_reserved, render_comment},
     },
 };
@@ -52,7 +52,9 @@ pub(super) async fn claim_role(session: &Session, sessions: &Sessions<'_>, role:
             Err(Refusal::ForeignRole(format!("the role \"{name}\" belongs to another namespace: choose another name")))
         }
         None => {
-            let create = render_role(name, false, &role.attributes, None);
+            // It gets its rights only after they are recorded, or they would count as granted by hand.
+            let bare = RoleAttributes { login: role.attributes.login, ..RoleAttributes::default() };
+            let create = render_role(name, false, &bare, None);
             let statements: Vec<String> =
                 create.into_iter().chain(tenant.map(|tenant| render_comment(name, tenant))).collect();
             // `close_databases` must not find a role of a tenant that was missing from its list.

@@ -36,7 +36,7 @@ async fn declare(primary: &Instance) {
     assert_eq!(apply_roles(&primary.agent, &request).await.unwrap().problems, []);
 }
 
-async fn read_next_id(primary: &Instance) -> String {
+pub(super) async fn read_next_id(primary: &Instance) -> String {
     ask(&session(primary, "postgres").await, "SELECT pg_snapshot_xmax(pg_current_snapshot())::text").await
 }
 

@@ -1,13 +1,14 @@
 //! Roles and databases as the operator wants them, and the statements that bring them about. Pure: the agent of the primary runs them.
 
+pub mod record;
 mod statements;
 pub mod tenants;
 
 use serde::{Deserialize, Serialize};
 
 pub use statements::{
-    render_access, render_database, render_database_settings, render_drop_owned, render_extension, render_membership,
-    render_no_access, render_role, render_schema,
+    render_database, render_database_settings, render_drop_owned, render_extension, render_membership, render_role,
+    render_schema,
 };
 
 use crate::agent_api::{METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
@@ -47,6 +48,9 @@ pub struct RolesRequest {
     /// Roles and databases that are not created, because another namespace has declared them earlier.
     #[serde(skip_serializing_if = "tenants::Claims::is_empty")]
     pub claimed: tenants::Claims,
+    /// Who declares `roles`. Without it, nothing is recorded, and so nothing is seen to leave a declaration.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub witness: Option<record::Witness>,
 }
 
 /// The answer to [`RolesRequest`]: what could not be done, by the role's name. A role that is not named is as it should be.
@@ -59,6 +63,8 @@ pub struct RolesReport {
     pub replaced: Option<Vec<String>>,
     /// Rights that were taken back, in sentences.
     pub revoked: Vec<String>,
+    /// Rights that have left a declaration and stay, in sentences.
+    pub kept: Vec<String>,
 }
 
 /// Why a role is not as it should be.
@@ -75,13 +81,16 @@ pub struct RoleProblem {
     /// The role belongs to another namespace.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_foreign: bool,
+    /// The problem is that special rights have outlasted their declaration. This is the UID of the object that declared the role last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_declarer: Option<String>,
 }
 
 impl RoleProblem {
     /// A problem of the role with this name.
     #[must_use]
     pub fn new(role: &str, lacks: Lack, message: impl Into<String>) -> Self {
-        Self { role: role.to_owned(), message: message.into(), lacks, is_foreign: false }
+        Self { role: role.to_owned(), message: message.into(), lacks, is_foreign: false, last_declarer: None }
     }
 
     /// The role has all that pgherd can give it.
@@ -125,13 +134,21 @@ pub struct WantedRole {
     pub attributes: RoleAttributes,
     /// Roles that it is to be a member of.
     pub in_roles: Vec<String>,
-    /// Its databases.
+    /// Its databases, but for those with [`Access::Connect`].
     pub databases: Vec<WantedDatabase>,
+    /// Its databases with [`Access::Connect`]. Older agents could not read a request that had them in `databases`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub connects_to: Vec<WantedDatabase>,
     /// It was asked for by somebody who may not make superusers: it must be an ordinary role, and stay one.
     pub ordinary: bool,
 }
 
 impl WantedRole {
+    /// All its databases.
+    pub fn list_databases(&self) -> impl Iterator<Item = &WantedDatabase> {
+        self.databases.iter().chain(&self.connects_to)
+    }
+
     /// The role with the password of its Secret.
     #[must_use]
     pub fn with_password(self, password: String) -> Self {
@@ -190,6 +207,8 @@ pub enum Access {
     /// It is its own.
     #[default]
     Owner,
+    /// It connects to another role's, and gets no rights inside.
+    Connect,
     /// It reads another role's.
     ReadOnly,
     /// It changes rows in another role's.

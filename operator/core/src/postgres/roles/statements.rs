@@ -1,6 +1,6 @@
 //! The statements. Each can be repeated: what is there already stays as it is.
 
-use super::{Access, RoleAttributes, WantedDatabase, WantedExtension};
+use super::{RoleAttributes, WantedDatabase, WantedExtension};
 use crate::postgres::quote::{quote_identifier, quote_literal};
 
 /// Creates a role, or gives one that is there the attributes that are wanted. None where there is nothing to say.
@@ -97,40 +97,6 @@ pub fn render_extension(
     }
 }
 
-/// What lets `role` into `database`, which is `owner`'s, and into what the owner makes later. From `ReadWrite` to
-/// `ReadOnly` is a step back, so changing rows is revoked there.
-#[must_use]
-pub fn render_access(role: &str, database: &str, owner: &str, access: Access) -> Vec<String> {
-    let (role, owner) = (quote_identifier(role), quote_identifier(owner));
-    let (tables, sequences) = match access {
-        Access::Owner => return Vec::new(),
-        Access::ReadOnly => ("SELECT", "SELECT"),
-        Access::ReadWrite => ("SELECT, INSERT, UPDATE, DELETE", "SELECT, USAGE, UPDATE"),
-    };
-    let mut statements = vec![
-        format!("GRANT CONNECT ON DATABASE {} TO {role}", quote_identifier(database)),
-        format!("ALTER DEFAULT PRIVILEGES FOR ROLE {owner} GRANT USAGE ON SCHEMAS TO {role}"),
-    ];
-    let defaults = format!("ALTER DEFAULT PRIVILEGES FOR ROLE {owner}");
-    if access == Access::ReadOnly {
-        statements.push(format!("{defaults} REVOKE INSERT, UPDATE, DELETE ON TABLES FROM {role}"));
-        statements.push(format!("{defaults} REVOKE USAGE, UPDATE ON SEQUENCES FROM {role}"));
-    }
-    statements.push(format!("{defaults} GRANT {tables} ON TABLES TO {role}"));
-    statements.push(format!("{defaults} GRANT {sequences} ON SEQUENCES TO {role}"));
-    statements
-}
-
-/// Takes back what [`render_access`] gives.
-#[must_use]
-pub fn render_no_access(role: &str, database: &str, owner: &str) -> Vec<String> {
-    let (role, owner) = (quote_identifier(role), quote_identifier(owner));
-    let defaults = ["SCHEMAS", "TABLES", "SEQUENCES"]
-        .map(|kind| format!("ALTER DEFAULT PRIVILEGES FOR ROLE {owner} REVOKE ALL ON {kind} FROM {role}"));
-    let connect = format!("REVOKE CONNECT ON DATABASE {} FROM {role}", quote_identifier(database));
-    defaults.into_iter().chain([connect]).collect()
-}
-
 /// In a database that stays: what the role owns there and what it was granted.
 #[must_use]
 pub fn render_drop_owned(role: &str) -> String {
@@ -190,16 +156,5 @@ mod tests {
         assert_eq!(render_extension(&newer, Some("0.8"), None), None);
         let elsewhere = render_extension(&newer, None, Some("pg_catalog")).unwrap();
         assert_eq!(elsewhere, r#"CREATE EXTENSION "vector" SCHEMA "pg_catalog" VERSION '0.8' CASCADE"#);
-    }
-
-    #[test]
-    fn who_reads_can_no_longer_write() {
-        let reads = render_access("report", "shop", "shop", Access::ReadOnly).join("; ");
-        assert!(reads.contains(r#"REVOKE INSERT, UPDATE, DELETE ON TABLES FROM "report""#));
-        assert!(!reads.contains("GRANT SELECT, INSERT"));
-        let writes = render_access("report", "shop", "shop", Access::ReadWrite).join("; ");
-        assert!(writes.contains(r#"GRANT SELECT, INSERT, UPDATE, DELETE ON TABLES TO "report""#));
-        assert!(!writes.contains("REVOKE"));
-        assert!(render_access("shop", "shop", "shop", Access::Owner).is_empty());
     }
 }

@@ -34,6 +34,9 @@ fn describe(problems: &[RoleProblem], missing_secrets: &[String]) -> Draft {
     let texts: Vec<String> = problems.iter().map(|problem| format!("{}: {}", problem.role, problem.message)).collect();
     match (problems, missing_secrets) {
         ([], _) => Draft::new(ROLES_CURRENT, Status::True, Reason::Current, ""),
+        _ if problems.iter().all(|problem| problem.last_declarer.is_some()) => {
+            Draft::new(ROLES_CURRENT, Status::False, Reason::RightsRemain, texts.join("; "))
+        }
         (_, []) => Draft::new(ROLES_CURRENT, Status::False, Reason::RoleRefused, texts.join("; ")),
         _ => {
             let message = format!("there is no Secret {} yet; {}", missing_secrets.join(", "), texts.join("; "));

@@ -57,6 +57,18 @@ fn a_refusal_takes_ready_away_only_together_with_an_owners_secret() {
 }
 
 #[test]
+fn special_rights_that_outlast_their_declaration_ask_for_attention_and_leave_the_cluster_ready() {
+    let remains =
+        RoleProblem { last_declarer: Some("c".into()), ..RoleProblem::new("dba", Lack::Nothing, "SUPERUSER") };
+    for spec in [WIKI, MINIMAL] {
+        let status = answered(spec, vec![remains.clone()]).next();
+        assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", Some("RightsRemain")));
+        assert_eq!(status.condition("RolesCurrent").unwrap().message, "dba: SUPERUSER");
+        assert_eq!(answered(spec, Vec::new()).next().attention, None);
+    }
+}
+
+#[test]
 fn an_unusable_renewal_asks_for_attention_and_a_secret_that_is_not_made_is_not_named() {
     let mut round = answered(MINIMAL, Vec::new());
     round.secrets.certificates.unused_renewals.push("it lacks the key tls.key".into());
