@@ -12,4 +12,8 @@ spec:
     parameters: {wal_level: logical, max_slot_wal_keep_size: 10GB}
   roles:
   - {name: orders, databases: [{name: orders}]}
-  - {name: capture, passwordSecretRef: {name: capture}, replication: true, inRoles: [pg_read_all_data]}
+  - name: capture
+    passwordSecretRef: {name: capture}
+    replication: true
+    inRoles: [pg_read_all_data]
+    databases: [{name: orders, access: Connect}]

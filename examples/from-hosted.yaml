@@ -15,6 +15,9 @@ spec:
   - name: web                   # the source's passwords can't be read
     passwordSecretRef:
       name: web-password
+    databases:
+    - name: shop                # the Secret shop-web-app leads here, once the copy has created this database
+      access: Connect           # it keeps the source's grants, and gets no others
   migration:
     from:
       connectionSecretRef:
