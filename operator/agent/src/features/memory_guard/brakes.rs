@@ -21,6 +21,8 @@ use crate::base::os;
 
 /// More brakes would cost more than they help, because so many processors are hardly all late at once.
 const MOST_BRAKES: usize = 4;
+/// A brake acts again after so many more bytes. The watching thread may have been continuing the sessions just then.
+const FURTHER_GROWTH: u64 = 2 << 20;
 
 /// What a brake does until the next order.
 struct Order {
@@ -51,14 +53,14 @@ impl<'scope> Brakes<'scope> {
         Ok(Self { threads, stopped, threshold: None })
     }
 
-    /// Adds the sessions that the brakes have stopped, and returns whether any brake has acted. Such a brake rests until the next order.
-    pub(super) fn hand_over(&self, paused: &mut Paused) -> bool {
+    /// Adds the sessions that the brakes have stopped, and returns whether any brake has acted.
+    pub(super) fn hand_over(&self, paused: &mut Paused) -> io::Result<bool> {
         let mut has_acted = false;
         for stopped in self.stopped.try_iter() {
-            paused.adopt(stopped);
+            paused.adopt(stopped)?;
             has_acted = true;
         }
-        has_acted
+        Ok(has_acted)
     }
 
     /// Sends an order if the threshold has changed, or if `has_news`. False if a brake has ended.
@@ -84,27 +86,27 @@ impl<'scope> Brakes<'scope> {
 fn keep_braking(orders: &Receiver<Arc<Order>>, hand_over: &Sender<Paused>, watcher: &Thread) -> io::Result<()> {
     let (began, mut pace) = (Instant::now(), Pace::default());
     let Ok(mut order) = orders.recv() else { return Ok(()) };
+    let mut threshold = order.threshold;
     loop {
-        order = orders.try_iter().last().unwrap_or(order);
-        let Order { survey, threshold } = &*order;
-        let (memory, now) = (measure(&survey.group, &survey.processes)?, began.elapsed());
-        let interval = if threshold.is_some_and(|threshold| memory.used > threshold) {
+        for newer in orders.try_iter() {
+            (threshold, order) = (newer.threshold, newer);
+        }
+        let Survey { group, processes, .. } = &order.survey;
+        let (memory, now) = (measure(group, processes)?, began.elapsed());
+        if threshold.is_some_and(|threshold| memory.used > threshold) {
             let mut paused = Paused::new();
-            paused.stop(&survey.processes.list_sessions())?;
+            paused.stop(&processes.list_sessions())?;
             if hand_over.send(paused).is_err() {
                 return Ok(());
             }
             watcher.unpark();
-            None
-        } else {
+            threshold = Some(memory.used + FURTHER_GROWTH);
+        } else if (pace.note(memory, now) && memory.is_tight()) || threshold.is_none() {
             // The kernel evicts unused code as fast as the sessions grow.
-            if (pace.note(memory, now) && memory.is_tight()) || threshold.is_none() {
-                Paused::for_rehearsal().stop(&survey.processes.list_sessions())?;
-            }
-            threshold.map(|_| pace.decide_interval(memory, now))
-        };
-        match orders.recv_timeout(interval.unwrap_or(Duration::MAX)) {
-            Ok(newer) => order = newer,
+            Paused::for_rehearsal().stop(&processes.list_sessions())?;
+        }
+        match orders.recv_timeout(threshold.map_or(Duration::MAX, |_| pace.decide_interval(memory, now))) {
+            Ok(newer) => (threshold, order) = (newer.threshold, newer),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         }

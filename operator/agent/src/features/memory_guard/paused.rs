@@ -38,13 +38,12 @@ impl Paused {
         Ok(())
     }
 
-    /// Takes over the sessions that another thread has stopped, and continues those that were released here.
-    pub(super) fn adopt(&mut self, mut other: Self) {
-        for pid in other.stopped.extract_if(.., |pid| self.released.binary_search(pid).is_err()) {
-            if let Err(place) = self.stopped.binary_search(&pid) {
-                self.stopped.insert(place, pid);
-            }
-        }
+    /// Takes over the sessions that another thread has stopped, and continues those that were released here. It stops the others
+    /// again, because the end of the last pause may have continued them since.
+    pub(super) fn adopt(&mut self, mut other: Self) -> io::Result<()> {
+        self.stop(&other.stopped)?;
+        other.stopped.retain(|pid| self.stopped.binary_search(pid).is_err());
+        Ok(())
     }
 
     /// Lets these processes run for the rest of the pause.
@@ -136,10 +135,21 @@ mod tests {
         brake.stop(&[victim.pid(), other.pid()]).unwrap();
         victim.await_stop();
         other.await_stop();
-        paused.adopt(brake);
+        paused.adopt(brake).unwrap();
         assert_eq!([victim.is_stopped(), other.is_stopped()], [false, true]);
         drop(paused);
         assert!(!other.is_stopped());
+    }
+
+    #[test]
+    fn the_end_of_one_pause_does_not_undo_the_next() {
+        let (session, [mut last, mut brake, mut next]) = (Session::start(), [(); 3].map(|()| Paused::new()));
+        last.stop(&[session.pid()]).unwrap();
+        brake.stop(&[session.pid()]).unwrap();
+        drop(last);
+        assert!(!session.is_stopped());
+        next.adopt(brake).unwrap();
+        session.await_stop();
     }
 
     #[test]

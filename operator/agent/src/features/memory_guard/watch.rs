@@ -52,7 +52,7 @@ pub(super) fn watch(survey: Survey, helpers: &Helpers, brakes: &mut Brakes<'_>) 
             Err(TryRecvError::Empty) => false,
             Err(TryRecvError::Disconnected) => return Ok(()),
         };
-        let has_braked = brakes.hand_over(&mut watch.paused);
+        let has_braked = brakes.hand_over(&mut watch.paused)?;
         // A client that is gone frees nothing more. The memory is measured afterwards, so that it does not count there either.
         watch.survey.processes.clients.retain(|client| send(client.pid, None).unwrap_or(true));
         let (memory, now) = (measure(&watch.survey.group, &watch.survey.processes)?, began.elapsed());
@@ -60,7 +60,7 @@ pub(super) fn watch(survey: Survey, helpers: &Helpers, brakes: &mut Brakes<'_>) 
         let ended = watch.relieve(memory, now)?;
         pace.note(memory, now);
         if was_paused || has_braked {
-            pace.hurry(memory, now);
+            pace.hurry(now);
         }
         // The brakes must be ready before the sessions continue.
         let threshold = watch.pause.threshold(memory).filter(|_| pace.is_hurried(now));

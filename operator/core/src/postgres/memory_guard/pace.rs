@@ -10,8 +10,10 @@ const GROWTH_FROM_REST: u64 = 4 * MIB;
 const FASTEST_GROWTH: u64 = 16 * MIB;
 /// A smaller change is no movement. The agent's own sessions cause such changes in an idle instance.
 const MOVEMENT: u64 = 8 * MIB;
-/// The guard hurries for this long after a movement.
+/// The guard hurries this much longer for each such movement.
 const HURRY_FOR: Duration = Duration::from_millis(250);
+/// After a large growth it hurries this long. On a busy node, a crowd can wait seconds for a processor, and then go on at full speed.
+const LONGEST_HURRY: Duration = Duration::from_secs(5);
 /// The guard measures at most this often.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(2);
 
@@ -25,16 +27,17 @@ pub struct Pace {
 impl Pace {
     /// Takes a measurement into account, and returns whether the memory has moved.
     pub fn note(&mut self, memory: Memory, now: Duration) -> bool {
-        let has_moved = memory.used.abs_diff(self.used) >= MOVEMENT;
-        if has_moved {
-            self.hurry(memory, now);
+        let movements = u32::try_from(memory.used.abs_diff(self.used) / MOVEMENT).unwrap_or(u32::MAX);
+        if movements > 0 {
+            let until = self.hurries_until.max(now) + HURRY_FOR * movements;
+            *self = Self { used: memory.used, hurries_until: until.min(now + LONGEST_HURRY) };
         }
-        has_moved
+        movements > 0
     }
 
     /// Expects a movement, as when paused sessions continue.
-    pub fn hurry(&mut self, memory: Memory, now: Duration) {
-        *self = Self { used: memory.used, hurries_until: now + HURRY_FOR };
+    pub fn hurry(&mut self, now: Duration) {
+        self.hurries_until = self.hurries_until.max(now + HURRY_FOR);
     }
 
     /// Whether the memory has moved lately.
@@ -59,11 +62,21 @@ mod tests {
     #[test]
     fn the_guard_measures_more_often_only_while_the_memory_moves() {
         let mut pace = Pace::default();
-        let intervals = [(0, 50), (1_000, 50), (1_100, 54), (1_200, 130), (1_220, 130), (1_500, 130)].map(|step| {
+        let intervals = [(0, 50), (2_000, 50), (2_100, 54), (2_200, 130), (2_220, 130), (5_000, 130)].map(|step| {
             let (memory, now) = (Memory { limit: 500 * MIB, used: step.1 * MIB }, Duration::from_millis(step.0));
             pace.note(memory, now);
             pace.decide_interval(memory, now).as_millis()
         });
         assert_eq!(intervals, [25, 100, 99, 20, 20, 80]);
+    }
+
+    #[test]
+    fn a_crowd_that_stalls_is_watched_for_longer_than_a_small_change() {
+        let second = Duration::from_secs;
+        for (used_mib, expected) in [(60, [false, false]), (400, [true, false])] {
+            let mut pace = Pace { used: 50 * MIB, hurries_until: Duration::ZERO };
+            pace.note(Memory { limit: 500 * MIB, used: used_mib * MIB }, second(10));
+            assert_eq!([11, 15].map(|now| pace.is_hurried(second(now))), expected, "{used_mib}");
+        }
     }
 }
