@@ -74,7 +74,7 @@ main() {
   k apply -f - >/dev/null <<'C'
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
-metadata: {name: shop}
+metadata: {name: shop, annotations: {pgherd.dev/accept-pooler-flaw: CVE-2026-145683}}
 spec:
   instances: 2
   storage: {size: 1Gi}

@@ -81,6 +81,7 @@ main() {
   until_ok 300 "another primary than $before" has_moved "$before"
   try_all "After a failover from $before to $(primary)"
 
+  k annotate postgrescluster "$NAME" pgherd.dev/accept-pooler-flaw=CVE-2026-145683
   k patch postgrescluster "$NAME" --type=merge \
     -p '{"spec":{"pooler":{},"replicaPooler":{"mode":"Transaction"},"roles":[{"name":"app","secret":{"via":"Pooler"}}]}}'
   until_ok 300 "a Secret that leads to the poolers" is_pooled

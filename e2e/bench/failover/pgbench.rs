@@ -15,7 +15,9 @@ impl Pgbench {
     /// Each step of the `scale` adds 15 MB.
     pub(crate) async fn start(client: &kube::Client, namespace: &str, mut spec: Value, scale: u32) -> Result<Self> {
         (spec["version"], spec["storage"]) = (json!(major().parse::<u32>()?), json!({"size": "10Gi"}));
-        let object = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {"name": "b"}, "spec": spec});
+        let metadata = json!({"name": "b", "annotations": {"pgherd.dev/accept-pooler-flaw": "CVE-2026-145683"}});
+        let object =
+            json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": metadata, "spec": spec});
         apply(namespace, &object.to_string()).await?;
         let cluster = Cluster::new(client, namespace, "b");
         cluster.wait_ready(serde_json::from_value(spec["instances"].clone())?).await?;

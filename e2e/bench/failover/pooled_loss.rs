@@ -32,7 +32,8 @@ pub(crate) async fn measure(client: &kube::Client, runs: u32) -> Result<()> {
         let spec = json!({
             "version": major().parse::<u32>()?, "instances": 3, "storage": {"size": "1Gi"}, "synchronous": {"mode": "Required"}, "pooler": pooler,
         });
-        let manifest = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {"name": "b"}, "spec": spec});
+        let metadata = json!({"name": "b", "annotations": {"pgherd.dev/accept-pooler-flaw": "CVE-2026-145683"}});
+        let manifest = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": metadata, "spec": spec});
         apply(NAMESPACE, &manifest.to_string()).await?;
         let (cluster, mut percents) = (Cluster::new(client, NAMESPACE, "b"), Vec::new());
         for _ in 0..runs {

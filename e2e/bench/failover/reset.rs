@@ -29,7 +29,9 @@ async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     let spec = json!({
         "version": major().parse::<u32>()?, "instances": 1, "storage": {"size": "1Gi"}, "pooler": {"mode": "Transaction", "instances": 1},
     });
-    let manifest = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {"name": "p"}, "spec": spec});
+    let metadata = json!({"name": "p", "annotations": {"pgherd.dev/accept-pooler-flaw": "CVE-2026-145683"}});
+    let manifest =
+        json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": metadata, "spec": spec});
     apply(NAMESPACE, &manifest.to_string()).await?;
     let cluster = Cluster::new(client, NAMESPACE, "p");
     cluster.wait_ready(1).await?;

@@ -16,6 +16,12 @@ pub(crate) fn cluster_with_settings(name: &str, instances: u32, more: &str) -> S
     cluster(name, instances, &format!("{SETTINGS}{more}"))
 }
 
+/// The same as [`cluster`], for poolers in mode `Transaction`. The tests' PgBouncer has the flaw for which a new pooler refuses that mode.
+pub(crate) fn cluster_accepting_pooler_flaw(name: &str, instances: u32, more: &str) -> String {
+    let accepting = "metadata: {annotations: {pgherd.dev/accept-pooler-flaw: CVE-2026-145683}, ";
+    cluster(name, instances, more).replacen("metadata: {", accepting, 1)
+}
+
 /// The line of a spec that says which PostgreSQL it is.
 pub(crate) fn version() -> String {
     format!("version: {}", major())

@@ -53,7 +53,7 @@ async fn meet_all(name: &str, routes: Routes) -> Result<()> {
         let pooler = |mode| format!("{{mode: {mode:?}, instances: 1, parameters: {{default_pool_size: {POOL_SIZE}}}}}");
         let (writers, readers) = (pooler(routes.writers), pooler(routes.readers));
         let more = format!("  synchronous: {{mode: Preferred}}\n  pooler: {writers}\n  replicaPooler: {readers}\n");
-        apply(namespace, &manifests::cluster("c", 2, &more)).await?;
+        apply(namespace, &manifests::cluster_accepting_pooler_flaw("c", 2, &more)).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(2).await?;
         psql(namespace, &cluster.primary().await?, "app", TABLES).await?;

@@ -32,6 +32,15 @@ async fn expect_writes(cluster: &Cluster) -> Result<()> {
     cluster.wait_ready(1).await.map(drop)
 }
 
+/// The copy is the only database now, and it has no backups. So its volume must outlive it.
+async fn expect_lasting_copy(copy: &Cluster) -> Result<()> {
+    expect_writes(copy).await?;
+    kubectl(&copy.namespace, &["delete", "pgc", &copy.name, "--cascade=foreground"]).await?;
+    let fields = "-o=jsonpath={.status.phase}{.metadata.deletionTimestamp}{.metadata.ownerReferences}";
+    let left = kubectl(&copy.namespace, &["get", "pvc", &format!("data-{}-0", copy.name), fields]).await?;
+    claim(left == "Bound", || format!("the copy's volume does not stay: {left}"))
+}
+
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn old_data_behind_a_gap_in_the_archive_is_restored_with_every_row() -> Result<()> {
@@ -55,7 +64,7 @@ async fn old_data_behind_a_gap_in_the_archive_is_restored_with_every_row() -> Re
 
         let advice = Advice::read(&cluster, "FailoverBlocked", "kubectl pgherd restore c --to latest").await?;
         print!("{}", advice.follow(&["--into", "copy", "--yes"]).await?);
-        expect_writes(&Cluster::new(client, namespace, "copy")).await
+        expect_lasting_copy(&Cluster::new(client, namespace, "copy")).await
     })
     .await
 }
@@ -90,7 +99,7 @@ async fn a_cluster_that_has_lost_its_volume_for_good_is_restored_from_the_archiv
 
         let advice = Advice::read(&cluster, "DataLost", "put the volumes back").await?;
         print!("{}", advice.last_resort()?.follow(&["--into", "copy", "--yes"]).await?);
-        expect_writes(&Cluster::new(client, namespace, "copy")).await
+        expect_lasting_copy(&Cluster::new(client, namespace, "copy")).await
     })
     .await
 }

@@ -21,7 +21,11 @@ async fn the_ca_is_replaced_under_writers_and_again_across_a_failover_and_a_hibe
     in_namespace("e2e-replace-ca", async |client, namespace| {
         apply(
             namespace,
-            &manifests::cluster("c", 3, &format!("{}  pooler: {{mode: Transaction}}\n", manifests::REQUIRED)),
+            &manifests::cluster_accepting_pooler_flaw(
+                "c",
+                3,
+                &format!("{}  pooler: {{mode: Transaction}}\n", manifests::REQUIRED),
+            ),
         )
         .await?;
         let cluster = Cluster::new(client, namespace, "c");

@@ -1,5 +1,8 @@
 //! examples/default-deny.yaml on nodes that enforce NetworkPolicies. Only its addresses and its store are replaced.
 
+mod look;
+mod unnamed;
+
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT, wait_backup},
@@ -106,15 +109,25 @@ async fn check_stranger(cluster: &Cluster, outside: &str) -> Result<()> {
         stranger.wait_refused(address, port).await?;
     }
 
-    // A manifest without the field admits every client, but not to the agent.
+    // A manifest without the field does not open the namespace.
     cluster.patch(json!({"spec": {"networkPolicy": null}})).await?;
+    cluster.wait_reason("ClientsChosen", "NoClientAdmitted").await?;
+    for (address, port) in for_clients {
+        stranger.wait_refused(address, port).await?;
+    }
+
+    // Even a cluster that admits every pod does not admit it to the agent.
+    let all = json!([{"namespaceSelector": {}}]);
+    cluster.patch(json!({"spec": {"networkPolicy": {"clients": all, "metricsClients": all}}})).await?;
     for (address, port) in for_clients {
         stranger.wait_admitted(address, port).await?;
     }
     stranger.wait_refused(&primary, AGENT).await?;
 
     // Without pgherd's policy, only the namespace's own policies decide.
-    cluster.patch(json!({"spec": {"networkPolicy": {"enabled": false}}})).await?;
+    cluster
+        .patch(json!({"spec": {"networkPolicy": {"enabled": false, "clients": null, "metricsClients": null}}}))
+        .await?;
     stranger.wait_refused(&primary, PROBES).await?;
     kubectl(namespace, &["delete", "networkpolicy/default-deny"]).await?;
     stranger.wait_admitted(&primary, AGENT).await

@@ -1,6 +1,7 @@
 //! PgBouncer between an application and the primary, with a certificate of the user's own on all servers.
 
 mod clients;
+mod flaw;
 mod secrets;
 mod settings;
 
@@ -26,7 +27,8 @@ async fn behind_the_pooler_a_planned_switchover_is_a_pause_and_no_error() -> Res
         put_certificate(client, namespace, "own", &hosts).await?;
         let more =
             "  tls: {secretRef: {name: own}}\n  pooler: {mode: Transaction, parameters: {default_pool_size: 10}}\n";
-        apply(namespace, &manifests::cluster("c", 3, &format!("{}{more}", manifests::REQUIRED))).await?;
+        apply(namespace, &manifests::cluster_accepting_pooler_flaw("c", 3, &format!("{}{more}", manifests::REQUIRED)))
+            .await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(3).await?;
         let selector = format!("--selector={}", cluster.status().await?.selector.unwrap_or_default());

@@ -18,7 +18,7 @@ async fn readers_leave_a_replica_that_was_promoted() -> Result<()> {
     in_namespace("e2e-replica-pooler", async |client, namespace| {
         // With this lifetime, only pgherd can end the pooled connection.
         let more = "  pooler: {instances: 1}\n  replicaPooler: {instances: 1, mode: Transaction, parameters: {server_lifetime: 3600, server_idle_timeout: 3600}}\n";
-        apply(namespace, &manifests::cluster("c", 2, &(manifests::backup_to_store() + more))).await?;
+        apply(namespace, &manifests::cluster_accepting_pooler_flaw("c", 2, &(manifests::backup_to_store() + more))).await?;
         let cluster = Cluster::new(client, namespace, "c");
         let before = cluster.wait_ready(2).await?;
         let refusals = "--field-selector=reason=FailedCreate,involvedObject.kind=ReplicaSet";
@@ -74,7 +74,7 @@ async fn cancel_requests_arrive_and_readers_leave_a_replica_that_is_behind() -> 
     in_namespace("e2e-replica-pooler-lag", async |client, namespace| {
         // With this lifetime, only pgherd can end the pooled connections.
         let more = "  services: {maxReplicaLag: 10s}\n  replicaPooler: {instances: 2, mode: Transaction, parameters: {server_lifetime: 3600}}\n";
-        apply(namespace, &manifests::cluster("c", 3, more)).await?;
+        apply(namespace, &manifests::cluster_accepting_pooler_flaw("c", 3, more)).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(3).await?;
         // The first primary is the instance that answered first, which need not be c-0.

@@ -22,7 +22,7 @@ const COUNT: &str = "SELECT count(*) FROM visits";
 async fn one_database_goes_back_behind_a_pooler() -> Result<()> {
     in_namespace("e2e-set-back", async |client, namespace| {
         let spec = manifests::backup_to_store() + "  pooler: {mode: Transaction}\n";
-        apply(namespace, &manifests::cluster("c", 2, &spec)).await?;
+        apply(namespace, &manifests::cluster_accepting_pooler_flaw("c", 2, &spec)).await?;
         let edit = Plugin::with_role(namespace, "edit").await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(2).await?;
