@@ -8,8 +8,8 @@ data:
   resource.customizations.health.pgherd.dev_PostgresCluster: &health |
     -- A cluster with one of these reasons needs you, even if it is not Stalled. docs/status-words.md explains them.
     local failures = {
-      "RestoreRefused", "RestoreRolledBack", "UpgradeRefused", "UpgradeFailed", "MigrationRefused",
-      "VolumeExpansionRefused", "VolumesLarger", "ParametersRefused", "SizeTooSmall", "LoadBalancerKept",
+      "RestoreRefused", "RestoreRolledBack", "UpgradeRefused", "UpgradeFailed", "RollbackRefused", "MigrationRefused",
+      "VolumeExpansionRefused", "VolumesLarger", "ParametersRefused", "SizeTooSmall", "LoadBalancerKept", "PoolModeRefused",
       "ScriptFailed", "RoleSecretMissing", "FailoverBlocked", "EarlierDatabase", "ArchiveRefused"
     }
     local status = obj.status or {}

@@ -39,8 +39,8 @@ spec:
     kind: PostgresCluster
     failed: |
       has(status.conditions) && status.conditions.exists(c, (c.type == "Stalled" && c.status == "True") || c.reason in [
-        "RestoreRefused", "RestoreRolledBack", "UpgradeRefused", "UpgradeFailed", "MigrationRefused",
-        "VolumeExpansionRefused", "VolumesLarger", "ParametersRefused", "SizeTooSmall", "LoadBalancerKept",
+        "RestoreRefused", "RestoreRolledBack", "UpgradeRefused", "UpgradeFailed", "RollbackRefused", "MigrationRefused",
+        "VolumeExpansionRefused", "VolumesLarger", "ParametersRefused", "SizeTooSmall", "LoadBalancerKept", "PoolModeRefused",
         "ScriptFailed", "RoleSecretMissing", "FailoverBlocked", "EarlierDatabase", "ArchiveRefused"
       ])
     current: |
