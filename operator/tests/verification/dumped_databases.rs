@@ -2,7 +2,13 @@
 
 use std::{ffi::OsStr, fs, os::unix::ffi::OsStrExt};
 
-use pgherd_agent::postgres::binaries::Binaries;
+use pgherd_agent::postgres::{
+    binaries::Binaries,
+    reindex::{
+        Socket,
+        mark::{Occasion, mark_all},
+    },
+};
 use pgherd_backup::{dumps::list_dumps, store::ObjectStore};
 use pgherd_core::backup::record::ClusterLocation;
 use pgherd_test_kit::realistic::{self, Contents};
@@ -148,4 +154,25 @@ async fn the_realistic_fixture_comes_back_from_its_dump_but_for_a_check_that_nee
     );
     sql_in(&server, "shop", "INSERT INTO subscriber VALUES ('A@example.com')");
     assert_eq!(before.compare(&Contents::read(&clients, &[]).await.unwrap()), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_index_that_waits_for_its_rebuild_is_in_the_dump() {
+    let dir = workspace();
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
+    server.sql("CREATE DATABASE app TEMPLATE template0 ENCODING 'UTF8'");
+    let tables = "CREATE COLLATION other (provider = icu, locale = 'und', version = '0.1'); \
+        CREATE TABLE goods (name text COLLATE other PRIMARY KEY, n int); CREATE INDEX failed ON goods (n); \
+        UPDATE pg_index SET indisvalid = false WHERE indexrelid = 'failed'::regclass";
+    sql_in(&server, "app", tables);
+    let socket = Socket { folder: &server.sockets, port: server.port };
+    mark_all(socket, &socket.connect("postgres").await.unwrap(), Occasion::NewData).await.unwrap();
+    assert_eq!(sql_in(&server, "app", "SELECT count(*) FROM pg_index WHERE NOT indisvalid"), "2");
+
+    let store = minio.store().await;
+    let (backup, _) = take(&server, &store, minio.location()).await;
+    dump(&store, &backup, Binaries::observe().unwrap(), &[]).await.unwrap();
+    let file = download(&store, &backup.cluster, "app", &server).await;
+    let contents = String::from_utf8(run(server.client("pg_restore").args(["--list", &file])).stdout).unwrap();
+    assert!(contents.contains("goods_pkey") && !contents.contains("INDEX public failed"), "{contents}");
 }

@@ -3,7 +3,11 @@
 use std::process::Stdio;
 
 use jiff::Timestamp;
-use pgherd_agent::postgres::{binaries::ProgramError, sql::SUPERUSER};
+use pgherd_agent::postgres::{
+    binaries::ProgramError,
+    reindex::{Socket, mark::unmark_for_dump},
+    sql::SUPERUSER,
+};
 use pgherd_backup::{
     dumps::{DumpWriter, prune_dumps},
     replication::settings::observe_superuser,
@@ -116,6 +120,8 @@ async fn dump_database(
     writer: &mut DumpWriter,
 ) -> Result<(), VerifyError> {
     make_room_for_locks(server, database).await?;
+    let (folder, port) = server.endpoint();
+    unmark_for_dump(Socket { folder, port }, &database.name).await?;
     let dumped = dump_file(trial, server, Content::Database(database), writer).await;
     // The database may have crashed the server, which would refuse the next pg_dump while it recovers.
     if matches!(dumped, Err(VerifyError::DumpProgram { .. }))

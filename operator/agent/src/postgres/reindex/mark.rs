@@ -14,6 +14,7 @@ use crate::postgres::{
 const LOOK_ALIKES: &str = "SELECT oid FROM pg_class c JOIN pg_index ON indexrelid = c.oid WHERE relname ~ '_cc(new|old)[0-9]*$' AND (indisvalid OR $1)";
 /// An invalid index is still kept up to date, and still refuses the duplicates that it finds.
 const INVALIDATE: &str = "UPDATE pg_index SET indisvalid = false WHERE indexrelid = ANY ($1) AND indisvalid";
+const VALIDATE: &str = "UPDATE pg_index SET indisvalid = true WHERE indexrelid = ANY ($1)";
 /// PostgreSQL refuses every use of a collation that has a recorded version but no actual one, even by REINDEX.
 const FORGET_VERSIONS: &str = "UPDATE pg_collation SET collversion = NULL \
     WHERE oid = ANY ($1) AND CASE WHEN collversion IS NOT NULL THEN pg_collation_actual_version(oid) IS NULL END";
@@ -88,6 +89,15 @@ pub async fn mark(session: &Session, occasion: Occasion, proven: Vec<u32>) -> Re
         session.query(INVALIDATE, &[&pending]).await?;
     }
     session.execute("COMMIT").await.map(|()| true)
+}
+
+/// Makes the indexes that wait for their rebuild valid again, because pg_dump leaves out an invalid index and its constraint. This is
+/// only for a scratch server that no client queries.
+pub async fn unmark_for_dump(socket: Socket<'_>, database: &str) -> Result<(), SqlError> {
+    let Some(session) = socket.connect_if_open(database).await? else { return Ok(()) };
+    let waiting: Vec<u32> =
+        list_tasks(&session).await?.iter().filter(|task| task.is_rebuild()).map(|task| task.oid).collect();
+    session.query(VALIDATE, &[&waiting]).await.map(drop)
 }
 
 /// The databases in which a primary with this image would have to mark indexes. It only reads, so it works on a replica.
