@@ -41,7 +41,7 @@ fn prepare(instances: u32) -> Cluster {
 }
 
 /// A cluster with a backup of the empty table `marks`.
-async fn start(instances: u32) -> (Cluster, Server, Vec<Instance>) {
+pub(crate) async fn start(instances: u32) -> (Cluster, Server, Vec<Instance>) {
     let mut cluster = prepare(instances);
     let minio = Server::start_minio(cluster.root.path()).await;
     cluster.config.store = Some(minio.config.clone());
@@ -53,7 +53,7 @@ async fn start(instances: u32) -> (Cluster, Server, Vec<Instance>) {
 }
 
 /// Commits a row, and gives a time right after that.
-async fn mark(primary: &Instance, name: &str) -> RecoveryTarget {
+pub(crate) async fn mark(primary: &Instance, name: &str) -> RecoveryTarget {
     wait_write(primary, &format!("INSERT INTO public.marks VALUES ('{name}')")).await;
     RecoveryTarget::Time(Timestamp::now().to_string())
 }
@@ -70,7 +70,7 @@ fn failed_attempts(register: &Register) -> FailedAttempts {
     }
 }
 
-async fn restore(cluster: &Cluster, primary: &Instance, request: &RestoreRequest) {
+pub(crate) async fn restore(cluster: &Cluster, primary: &Instance, request: &RestoreRequest) {
     operate(cluster, &[primary], Some(request), |register| has_ended(register, &request.id)).await.unwrap();
     wait_for(primary, "open", |status| status.phase == Phase::Primary).await;
 }

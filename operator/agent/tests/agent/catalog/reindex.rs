@@ -1,9 +1,13 @@
 //! Data that arrives from a server with another sort order gives right answers from its first client on.
 
-use std::time::Duration;
+use std::{fs, time::Duration};
 
-use pgherd_core::{agent_api::IndexRepair, cluster::register::Holder};
-use pgherd_test_kit::server::Server;
+use pgherd_agent::features::upgrade;
+use pgherd_core::{
+    agent_api::{IndexRepair, ScriptPlan, ScriptRepeat, UpgradeAnswer, UpgradeQuestion},
+    cluster::register::Holder,
+};
+use pgherd_test_kit::{server::Server, wait_until};
 
 use super::shop::{
     CHANGE_ORDER, CHANGE_VERSIONS, CREATE, FILL, HOLD, INVALID, MISSED, NONE_MISSED, OLD_VERSIONS, RELEASE, UNTOUCHED,
@@ -93,6 +97,10 @@ async fn duplicates_and_stray_rows_are_named_until_the_user_has_removed_them() {
     ];
     assert_eq!(repair.problems, expected);
     assert_eq!(ask(&primary, OLD_VERSIONS).await, "2");
+    let question = UpgradeQuestion { version: 19, accepted_losses: None };
+    let is_refused = |answer| matches!(answer, UpgradeAnswer::Refused(why) if why.contains("would drop the indexes"));
+    wait_until("an upgrade is refused", async || is_refused(upgrade::answer(&primary.agent, question.clone()).await))
+        .await;
     let find = "SELECT count(*) FROM public.ranges WHERE name = 'k10'";
     assert_eq!(ask(&primary, find).await, "0");
 
@@ -134,5 +142,25 @@ async fn nothing_is_rebuilt_where_the_order_is_the_same() {
     assert_eq!(wait_repair(&primary, |_| true).await, IndexRepair::default());
     assert_repaired(&primary).await;
     assert_eq!(ask(&primary, UNTOUCHED).await.split(',').count(), 16);
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_script_that_masks_a_copy_misses_no_row() {
+    let mask = "SET enable_seqscan = off; SET jit = off; DO $$ BEGIN FOR n IN 1..2000 LOOP \
+        UPDATE public.goods SET raw = NULL WHERE name = 'k' || n; END LOOP; END $$";
+    let add_script = |cluster: &mut Cluster| {
+        let folder = cluster.layout("c-0").copy_scripts.join("mask");
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("mask.sql"), mask).unwrap();
+        let (name, database, role) = ("mask".to_owned(), "shop".to_owned(), Some("keeper".to_owned()));
+        cluster.config.copy_scripts =
+            vec![ScriptPlan { name, database, role, repeat: ScriptRepeat::InEachCopy, is_secret: false }];
+    };
+    let (_cluster, _minio, primary) = import(&[CHANGE_ORDER, CHANGE_VERSIONS], add_script).await;
+    assert_eq!(ask(&primary, "SELECT count(raw) FROM public.goods").await, "0");
+    wait_repair(&primary, |repair| *repair == IndexRepair::default()).await;
+    assert_eq!(ask(&primary, MISSED).await, NONE_MISSED);
+    assert_eq!(ask(&primary, OLD_VERSIONS).await, "0");
     primary.terminate().await;
 }

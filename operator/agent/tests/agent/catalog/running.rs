@@ -1,4 +1,4 @@
-//! A running cluster gets an image with another sort order, or another kind of processor.
+//! A running cluster gets an image with another sort order, another kind of processor, or data from before such a change.
 
 use std::{fs, path::PathBuf};
 
@@ -13,9 +13,14 @@ use super::{
         assert_repaired, wait_held, wait_repair,
     },
 };
-use crate::support::{
-    Cluster, Instance,
-    takeover::{bring_up, claim, first_register, seal_all, streams, wait_for, wait_released, wake},
+use crate::{
+    in_place,
+    support::{
+        Cluster, Instance,
+        restoring::request,
+        rough::wait_replayed,
+        takeover::{bring_up, claim, first_register, seal_all, streams, wait_for, wait_released, wake},
+    },
 };
 
 fn locate_note(instance: &Instance) -> PathBuf {
@@ -24,7 +29,10 @@ fn locate_note(instance: &Instance) -> PathBuf {
 
 /// Returns once the instances have had their first look, so that the next one is minutes away.
 async fn open_shop(cluster: &Cluster, instances: usize) -> Vec<Instance> {
-    let all = bring_up(cluster, instances).await;
+    fill_shop(bring_up(cluster, instances).await).await
+}
+
+async fn fill_shop(all: Vec<Instance>) -> Vec<Instance> {
     all[0].psql("postgres", CREATE).await;
     all[0].psql("shop", FILL).await;
     wait_repair(&all[0], |repair| *repair == IndexRepair::default()).await;
@@ -122,4 +130,24 @@ async fn another_kind_of_processor_rebuilds_only_the_trigram_indexes() {
     assert_eq!(ask(&primary, UNTOUCHED).await, before.replace(",trigrams", ""));
     assert_eq!(ask(&primary, "SELECT count(*) FROM pg_roles WHERE rolconfig::text LIKE '%s390x%'").await, "0");
     primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_restore_in_place_the_replica_gives_right_answers_too() {
+    let (cluster, _minio, all) = in_place::start(2).await;
+    let all = fill_shop(all).await;
+    let (primary, replica) = (&all[0], &all[1]);
+    change_order(primary).await;
+    let order = request("back", in_place::mark(primary, "target").await);
+    in_place::mark(primary, "later").await;
+    in_place::restore(&cluster, primary, &order).await;
+    assert_eq!(ask(primary, MISSED).await, NONE_MISSED);
+    wait_for(replica, "following", |status| streams(status) && status.term.0 > 1).await;
+    wait_replayed(replica, primary).await;
+    assert_eq!(ask(replica, MISSED).await, NONE_MISSED);
+    ask(primary, RELEASE).await;
+    assert_repaired(primary).await;
+    for instance in all {
+        instance.terminate().await;
+    }
 }

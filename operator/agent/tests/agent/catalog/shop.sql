@@ -2,7 +2,7 @@
 CREATE EXTENSION amcheck;
 CREATE EXTENSION btree_gist;
 CREATE EXTENSION pg_trgm;
-CREATE ROLE keeper;
+CREATE ROLE keeper LOGIN;
 GRANT ALL ON SCHEMA public TO keeper;
 SET ROLE keeper;
 CREATE COLLATION named (provider = icu, locale = 'und-u-kn');
