@@ -1,7 +1,8 @@
 //! How much memory this process has. [`pgherd_core::backup::windows`] decides what to do with it.
 
 use std::{
-    fs, io,
+    fs::{self, File},
+    io::{self, Read},
     path::{Path, PathBuf},
 };
 
@@ -90,7 +91,9 @@ impl LimitedGroup {
     }
 
     fn read_statistics<const N: usize>(&self, names: [&str; N]) -> io::Result<[u64; N]> {
-        let (text, mut values) = (fs::read_to_string(self.folder.join("memory.stat"))?, [0; N]);
+        // The file has no size, so the usual function would read it in many small steps. An idle instance does this ten times a second.
+        let (mut text, mut values) = (String::with_capacity(4096), [0; N]);
+        File::open(self.folder.join("memory.stat"))?.take(u64::MAX).read_to_string(&mut text)?;
         for (name, value) in names.into_iter().zip(&mut values) {
             let found = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok());
             *value = found.ok_or_else(|| io::Error::other(format!("memory.stat has no line {name}")))?;

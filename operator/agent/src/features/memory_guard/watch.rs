@@ -53,8 +53,11 @@ pub(super) fn watch(survey: Survey, helpers: &Helpers, brakes: &mut Brakes<'_>) 
             Err(TryRecvError::Disconnected) => return Ok(()),
         };
         let has_braked = brakes.hand_over(&mut watch.paused)?;
-        // A client that is gone frees nothing more. The memory is measured afterwards, so that it does not count there either.
-        watch.survey.processes.clients.retain(|client| send(client.pid, None).unwrap_or(true));
+        // No victim is chosen from a survey that was made with more room.
+        if watch.survey.memory.is_tight() {
+            // A client that is gone frees nothing more. The memory is measured afterwards, so that it does not count there either.
+            watch.survey.processes.clients.retain(|client| send(client.pid, None).unwrap_or(true));
+        }
         let (memory, now) = (measure(&watch.survey.group, &watch.survey.processes)?, began.elapsed());
         let was_paused = watch.pause.is_on();
         let ended = watch.relieve(memory, now)?;
