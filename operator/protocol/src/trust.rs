@@ -2,7 +2,7 @@
 
 mod clients;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
+use pem::{EncodeConfig, LineEnding, Pem};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 use sha2::{Digest, Sha256};
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -11,8 +11,6 @@ pub use self::clients::trust_for_clients;
 
 /// What `openssl x509 -addtrust serverAuth` appends to a certificate, in DER.
 const TRUSTED_FOR_SERVERS: &[u8] = b"\x30\x0c\x30\x0a\x06\x08\x2b\x06\x01\x05\x05\x07\x03\x01";
-/// The bytes in one line of PEM.
-const LINE: usize = 48;
 
 /// The same PEM, in which libpq and PgBouncer accept an intermediate CA without its root.
 ///
@@ -39,6 +37,5 @@ pub fn fingerprint(authorities: &[u8], certificate: &[u8]) -> String {
 }
 
 fn render_pem(label: &str, der: &[u8]) -> String {
-    let lines: Vec<String> = der.chunks(LINE).map(|line| STANDARD.encode(line)).collect();
-    format!("-----BEGIN {label}-----\n{}\n-----END {label}-----\n", lines.join("\n"))
+    pem::encode_config(&Pem::new(label, der), EncodeConfig::new().set_line_ending(LineEnding::LF))
 }

@@ -4,7 +4,7 @@
 use std::{fs, io, path::Path};
 
 use aws_smithy_http_client::tls::TrustStore;
-use base64::{Engine, prelude::BASE64_STANDARD};
+use pem::Pem;
 use pgherd_core::text_file;
 use rustls::{
     RootCertStore,
@@ -39,13 +39,8 @@ pub(super) fn build_wide_trust_store(ca_file: Option<&str>) -> Result<TrustStore
 }
 
 fn collect_trust(certificates: Vec<CertificateDer<'static>>) -> TrustStore {
-    let mut pem = String::new();
-    for certificate in certificates {
-        pem.push_str("-----BEGIN CERTIFICATE-----\n");
-        pem.push_str(&BASE64_STANDARD.encode(&certificate));
-        pem.push_str("\n-----END CERTIFICATE-----\n");
-    }
-    TrustStore::empty().with_pem_certificate(pem)
+    let blocks: Vec<Pem> = certificates.into_iter().map(|der| Pem::new("CERTIFICATE", der.to_vec())).collect();
+    TrustStore::empty().with_pem_certificate(pem::encode_many(&blocks))
 }
 
 fn read_private_bundle(path: &str) -> Result<Vec<CertificateDer<'static>>, StoreError> {
