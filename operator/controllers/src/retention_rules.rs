@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use pgherd_core::{
     backup::{maker::Maker, retention::RetentionPolicy},
-    quantity::parse_duration,
+    quantity::parse_spec_duration,
 };
 use pgherd_crds::{
     Backup, BackupSchedule,
@@ -22,7 +22,7 @@ pub fn parse_policy(retention: Option<&Retention>) -> Result<Option<RetentionPol
 /// The policy that the user wrote in `field`.
 pub fn parse_retention(retention: Option<&Retention>, field: &str) -> Result<Option<RetentionPolicy>, String> {
     let Some(Retention { keep_last, keep_for }) = retention else { return Ok(None) };
-    let keep_for = keep_for.as_deref().map(parse_duration).transpose();
+    let keep_for = keep_for.as_deref().map(parse_spec_duration).transpose();
     let keep_for = keep_for.map_err(|error| format!("{field}.keepFor: {error}"))?;
     match (keep_last, keep_for) {
         (None, None) => Err(format!("{field} needs keepLast or keepFor; to keep everything, leave {field} out")),

@@ -1,6 +1,6 @@
 //! Sizes and durations as users write them: `10Gi`, `30d`. Parses and prints; the errors say what to write instead.
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Span, SpanRelativeTo};
 
 /// A size or duration that can't be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -91,41 +91,24 @@ fn parse_unit(unit: &str) -> Option<(u128, u128)> {
     Some(if exponent < 0 { (1, power) } else { (power, 1) })
 }
 
-/// A duration: `30d`, `12h`, `10s`, `1h30m`, `500ms`. Never negative; a day is 24 hours.
+/// A duration: `30d`, `1h30m`, `1.5h`, `20 minutes`. A bare number is seconds, as for kubectl. It is never negative, and a day is 24 hours.
 ///
 /// # Errors
-/// [`QuantityError::Duration`] or [`QuantityError::TooLarge`].
+/// [`QuantityError::Duration`], also for months and years, whose lengths vary.
 pub fn parse_duration(text: &str) -> Result<SignedDuration, QuantityError> {
-    let malformed = || QuantityError::Duration(shorten(text));
-    let too_large = || QuantityError::TooLarge(shorten(text));
-    let mut rest = text;
-    let mut total_ms: i64 = 0;
-    if rest.is_empty() {
-        return Err(malformed());
-    }
-    while !rest.is_empty() {
-        let digits_end = rest.find(|c: char| !c.is_ascii_digit()).ok_or_else(malformed)?;
-        let (digits, tail) = rest.split_at(digits_end);
-        let unit_end = tail.find(|c: char| c.is_ascii_digit()).unwrap_or(tail.len());
-        let (unit, tail) = tail.split_at(unit_end);
-        let unit_ms: i64 = match unit {
-            "ms" => 1,
-            "s" => 1_000,
-            "m" => 60_000,
-            "h" => 3_600_000,
-            "d" => 86_400_000,
-            "w" => 604_800_000,
-            _ => return Err(malformed()),
-        };
-        if digits.is_empty() {
-            return Err(malformed());
-        }
-        let count: i64 = digits.parse().map_err(|_| too_large())?;
-        let ms = count.checked_mul(unit_ms).ok_or_else(too_large)?;
-        total_ms = total_ms.checked_add(ms).ok_or_else(too_large)?;
-        rest = tail;
-    }
-    Ok(SignedDuration::from_millis(total_ms))
+    let with_units = || text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok();
+    let duration = text.parse().ok().map(SignedDuration::from_secs).or_else(with_units);
+    duration.filter(|duration| !duration.is_negative()).ok_or_else(|| QuantityError::Duration(shorten(text)))
+}
+
+/// As [`parse_duration`], for a field of a manifest. It takes only whole numbers with short units, so `keepFor: "30"` is not 30 seconds.
+///
+/// # Errors
+/// [`QuantityError::Duration`].
+pub fn parse_spec_duration(text: &str) -> Result<SignedDuration, QuantityError> {
+    let is_short = |unit| ["", "ms", "s", "m", "h", "d", "w"].contains(&unit);
+    let is_plain = text.ends_with(char::is_alphabetic) && text.split(char::is_numeric).all(is_short);
+    if is_plain { parse_duration(text) } else { Err(QuantityError::Duration(shorten(text))) }
 }
 
 /// Bytes for people: `0 B`, `48 KiB`, `1.5 GiB`.
@@ -207,10 +190,27 @@ mod tests {
         for (text, seconds) in
             [("30d", 2_592_000), ("12h", 43_200), ("10s", 10), ("1h30m", 5_400), ("1w", 604_800), ("0s", 0)]
         {
+            assert_eq!(parse_spec_duration(text), Ok(SignedDuration::from_secs(seconds)), "{text}");
+        }
+        for text in ["", "30", "d", "-1d", "1y", "1.5h", "1 h", "h1", "1H", "P1D", "1day"] {
+            assert!(parse_spec_duration(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn the_extreme_values_of_the_schemas_are_read() {
+        for (text, ms) in [("999999w", 999_999 * 604_800_000), ("999999h", 999_999 * 3_600_000), ("000500ms", 500)] {
+            assert_eq!(parse_spec_duration(text), Ok(SignedDuration::from_millis(ms)), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_flag_also_takes_bare_seconds_fractions_and_words() {
+        for (text, seconds) in [("90", 90), ("0", 0), ("1.5h", 5_400), ("20 minutes", 1_200), ("1d12h", 129_600)] {
             assert_eq!(parse_duration(text), Ok(SignedDuration::from_secs(seconds)), "{text}");
         }
-        for text in ["", "30", "d", "-1d", "1y", "1.5h", "1 h", "h1"] {
-            assert!(parse_duration(text).is_err(), "{text}");
+        for text in ["", "-1", "-1s", "1h ago", "1mo", "1y", "soon"] {
+            assert_eq!(parse_duration(text), Err(QuantityError::Duration(text.to_owned())));
         }
     }
 

@@ -13,7 +13,7 @@ mod undo;
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use jiff::SignedDuration;
+use pgherd_core::quantity;
 
 pub(crate) use self::check::Check;
 pub(crate) use self::dumps::Dumps;
@@ -316,8 +316,6 @@ fn parse_timeline(text: &str) -> Result<u32, &'static str> {
     number.ok_or("give a decimal number from 1 on; 00000010 in a backup's id is timeline 16")
 }
 
-/// A bare number is seconds, as for kubectl.
 fn parse_duration(text: &str) -> Result<Duration, &'static str> {
-    let with_unit = || text.parse::<SignedDuration>().ok()?.try_into().ok();
-    text.parse().ok().map(Duration::from_secs).or_else(with_unit).ok_or("write a time such as 30s, 10m or 1h")
+    quantity::parse_duration(text).map(|it| it.unsigned_abs()).or(Err("write a time such as 30s, 10m, 1h or 2d"))
 }

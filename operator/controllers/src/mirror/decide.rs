@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
 use pgherd_core::{
     backup::{record::ClusterLocation, retention::RetentionPolicy},
-    quantity::parse_duration,
+    quantity::parse_spec_duration,
     stored_time::{believe, has_passed},
 };
 use pgherd_crds::{
@@ -57,7 +57,7 @@ impl Settings {
         let second =
             validate_mirror_store(&mirror.object_store, &first, &namespace).map_err(|invalid| invalid.to_string())?;
         let policy = parse_retention(mirror.retention.as_ref(), &format!("{FIELD}.retention"))?;
-        let every = mirror.every.as_deref().map_or(Some(DEFAULT_EVERY), |every| parse_duration(every).ok());
+        let every = mirror.every.as_deref().map_or(Some(DEFAULT_EVERY), |every| parse_spec_duration(every).ok());
         let every = every.filter(|every| ALLOWED_EVERY.contains(every));
         let every = every.ok_or_else(|| format!("{FIELD}.every must be a whole number with m or h, from 1m to 24h"))?;
         let Some(system_id) = cluster.status.as_ref().and_then(|status| status.system_id.clone()) else {

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use clap::Args;
-use jiff::SignedDuration;
 
-use super::Named;
+use super::{Named, parse_duration};
 
 #[derive(Debug, Args)]
 pub(crate) struct Top {
@@ -23,8 +22,24 @@ pub(crate) struct Top {
 }
 
 fn parse_period(text: &str) -> Result<Duration, &'static str> {
-    let period = if text == "1d" { Some(SignedDuration::from_hours(24)) } else { text.parse().ok() };
-    let is_kept =
-        |period: &SignedDuration| (SignedDuration::from_mins(1)..=SignedDuration::from_hours(24)).contains(period);
-    period.filter(is_kept).map(SignedDuration::unsigned_abs).ok_or("write a duration from 1m to 24h, such as 30m or 2h")
+    let is_kept = |period: &Duration| (Duration::from_mins(1)..=Duration::from_hours(24)).contains(period);
+    parse_duration(text).ok().filter(is_kept).ok_or("write a duration from 1m to 24h, such as 30m or 2h")
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::cli::Cli;
+
+    #[test]
+    fn timeout_and_since_read_the_same_durations() {
+        for (text, seconds) in [("1d", 86_400), ("1day", 86_400), ("90", 90), ("1h30m", 5_400), ("1.5h", 5_400)] {
+            let expected = Some(Duration::from_secs(seconds));
+            assert_eq!(Cli::try_parse_from(["pgherd", "--timeout", text]).unwrap().timeout, expected, "{text}");
+            assert_eq!(parse_period(text).ok(), expected, "{text}");
+        }
+        assert!(["59", "25h", "2d", "-1h", "soon"].iter().all(|text| parse_period(text).is_err()));
+    }
 }

@@ -11,7 +11,7 @@ use kube::{
 };
 use pgherd_core::{
     cluster::removal::expiry::{Expiry, ExpiryError, Origin, decide_expiry},
-    quantity::parse_duration,
+    quantity::parse_spec_duration,
 };
 use pgherd_crds::{
     PostgresCluster, Reason,
@@ -136,7 +136,7 @@ fn observe_expiry<'a>(
         None => Origin::Pending(status.and_then(|status| status.recovery_advanced_at.as_ref()?.parse().ok())),
     };
     Some(Expiry {
-        keep_for: spec.keep_for().and_then(|text| parse_duration(text).ok()),
+        keep_for: spec.keep_for().and_then(|text| parse_spec_duration(text).ok()),
         created_at,
         origin,
         is_disposable: spec.deletion_policy == Some(ClusterDeletionPolicy::Delete),

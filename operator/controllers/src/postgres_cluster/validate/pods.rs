@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pgherd_core::quantity::parse_duration;
+use pgherd_core::quantity::parse_spec_duration;
 use pgherd_crds::{
     PostgresClusterSpec,
     names::keys,
@@ -125,7 +125,7 @@ pub(super) fn validate_services(spec: &PostgresClusterSpec, problems: &mut Probl
 }
 
 fn parse_lag_ms(text: &str) -> Option<u64> {
-    u64::try_from(parse_duration(text).ok()?.as_millis()).ok().filter(|ms| *ms >= 1_000)
+    u64::try_from(parse_spec_duration(text).ok()?.as_millis()).ok().filter(|ms| *ms >= 1_000)
 }
 
 impl ValidatedCluster {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pgherd_core::quantity::parse_duration;
+use pgherd_core::quantity::parse_spec_duration;
 use pgherd_crds::PostgresClusterSpec;
 
 use super::{
@@ -42,7 +42,7 @@ pub(super) fn validate_preference(spec: &PostgresClusterSpec, problems: &mut Pro
             problems.add(format!("{SELECTOR}[\"{key}\"]"), fault);
         }
     }
-    let parse = |text: &str| u64::try_from(parse_duration(text).ok()?.as_millis()).ok();
+    let parse = |text: &str| u64::try_from(parse_spec_duration(text).ok()?.as_millis()).ok();
     let after_ms = primary.return_after.as_deref().map_or(Some(DEFAULT_RETURN_MS), parse);
     let after_ms =
         after_ms.filter(|ms| *ms >= SOONEST_RETURN_MS).ok_or("must be a duration of 10s or longer, such as 5m");

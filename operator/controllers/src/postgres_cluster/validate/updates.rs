@@ -1,6 +1,6 @@
 //! When instances may restart for a change: `spec.updates`.
 
-use pgherd_core::{backup::schedule::Schedule, cluster::rollout::window::Window, quantity::parse_duration};
+use pgherd_core::{backup::schedule::Schedule, cluster::rollout::window::Window, quantity::parse_spec_duration};
 use pgherd_crds::{
     PostgresClusterSpec,
     v1alpha1::postgres_cluster::{UpdateStrategy, UpdateWindow},
@@ -26,7 +26,7 @@ impl ValidatedUpdates {
 fn parse_window(window: &UpdateWindow) -> Result<Window, (&'static str, String)> {
     let opens = Schedule::parse(&window.schedule, window.time_zone.as_deref());
     let opens = opens.map_err(|error| ("schedule", error.to_string()))?;
-    let lasts = parse_duration(&window.duration).map_err(|error| ("duration", error.to_string()))?;
+    let lasts = parse_spec_duration(&window.duration).map_err(|error| ("duration", error.to_string()))?;
     Ok(Window { opens, lasts })
 }
 

@@ -1,8 +1,11 @@
 //! The flags of `pgherd list-losses`.
 
 use clap::Args;
-use jiff::{Span, Timestamp, tz::TimeZone};
-use pgherd_core::postgres::{lsn::Lsn, time::parse_time};
+use jiff::Timestamp;
+use pgherd_core::{
+    postgres::{lsn::Lsn, time::parse_time},
+    quantity::parse_duration,
+};
 
 use super::StoreArgs;
 
@@ -35,7 +38,7 @@ pub struct LossesArgs {
 }
 
 fn parse_since(text: &str, now: Timestamp) -> Result<Timestamp, &'static str> {
-    let ago = || Some(now.to_zoned(TimeZone::UTC).checked_sub(text.parse::<Span>().ok()?.abs()).ok()?.timestamp());
+    let ago = || now.checked_sub(parse_duration(text.trim_end_matches(" ago")).ok()?).ok();
     match parse_time(text).or_else(ago) {
         Some(since) if since > now => Err("that time is in the future"),
         since => since.ok_or("write a duration such as 90m or 7d, or a time such as 2026-11-22T02:00:00Z"),
@@ -53,6 +56,7 @@ mod tests {
     fn since_is_a_duration_or_a_time_in_the_past() {
         let parse = |text| parse_since(text, "2026-11-22T12:00:00Z".parse().unwrap()).map(|since| since.to_string());
         assert_eq!(parse("7d").unwrap(), "2026-11-15T12:00:00Z");
+        assert_eq!(parse("2 hours ago").unwrap(), "2026-11-22T10:00:00Z");
         assert_eq!(parse("2026-11-22 02:00:00+01").unwrap(), "2026-11-22T01:00:00Z");
         assert!(parse("2027-01-01T00:00:00Z").is_err() && parse("yesterday").is_err());
     }
