@@ -1,5 +1,7 @@
 //! Fits text to a terminal. Without a width, as in a pipe, nothing is wrapped or cut.
 
+use console::{Alignment, measure_text_width, pad_str, truncate_str};
+use pgherd_core::quantity::render_bytes;
 use textwrap::{Options, WordSplitter};
 
 /// One line without control characters: a message can quote text that would steer the terminal.
@@ -31,25 +33,34 @@ pub(super) fn abridge(text: &str, width: Option<usize>) -> Vec<String> {
 
 /// Aligned columns, a line for each row. A long line loses its end.
 pub(crate) fn table(rows: &[Vec<String>], width: Option<usize>) -> Vec<String> {
-    let widest = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count()).max();
+    let widest =
+        |column: usize| rows.iter().filter_map(|row| row.get(column)).map(|cell| measure_text_width(cell)).max();
     let widths: Vec<usize> = (0..).map_while(widest).collect();
     let align = |row: &Vec<String>| {
-        let pad = |(cell, width): (&String, &usize)| cell.clone() + &" ".repeat(width - cell.chars().count() + 2);
-        let line = clean(&row.iter().zip(&widths).map(pad).collect::<String>());
-        match width.filter(|width| line.chars().count() > *width) {
-            Some(width) => line.chars().take(width - 3).chain("...".chars()).collect(),
-            None => line,
-        }
+        let cells = row.iter().zip(&widths).map(|(cell, width)| pad_str(cell, width + 2, Alignment::Left, None));
+        truncate_str(&clean(&cells.collect::<String>()), width.unwrap_or(usize::MAX), "...").into_owned()
     };
     rows.iter().map(align).collect()
 }
 
 /// Such as `49 KiB` or `1.5 GiB`.
 pub(crate) fn size(bytes: i64) -> String {
-    match bytes {
-        ..0x400 => format!("{bytes} B"),
-        0x400..0x10_0000 => format!("{} KiB", bytes >> 10),
-        0x10_0000..0x4000_0000 => format!("{} MiB", bytes >> 20),
-        _ => format!("{:.1} GiB", (bytes >> 20) as f64 / 1024.0),
+    render_bytes(bytes.try_into().unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_are_rounded_as_the_operator_rounds_them() {
+        assert_eq!([2_090_000, 3 << 40, 1_536, 0].map(size), ["2 MiB", "3 TiB", "1.5 KiB", "0 B"]);
+    }
+
+    #[test]
+    fn columns_are_aligned_and_cut_by_their_width_on_the_terminal() {
+        let rows = [["注文", "12345678"], ["order", "1"]].map(|row| row.map(str::to_owned).to_vec());
+        assert_eq!(table(&rows, None), ["注文   12345678", "order  1"]);
+        assert_eq!(table(&rows, Some(12)), ["注文   12...", "order  1"]);
     }
 }
