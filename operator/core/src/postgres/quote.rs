@@ -1,18 +1,19 @@
 //! Quoting for what PostgreSQL parses: identifiers, literals, configuration values and connection strings. Every value
 //! that comes from a user passes through here, so that no quote or newline can end it early.
 
+use postgres_protocol::escape::{escape_identifier, escape_literal};
+
 /// `"name"` with double quotes doubled. NUL can't occur in an identifier and is dropped.
 #[must_use]
 pub fn quote_identifier(name: &str) -> String {
-    format!("\"{}\"", name.replace('\0', "").replace('"', "\"\""))
+    escape_identifier(&name.replace('\0', ""))
 }
 
 /// `'text'`, or ` E'text'` where backslashes occur, as `PQescapeLiteral` does it: right with any
 /// `standard_conforming_strings`. NUL can't occur and is dropped.
 #[must_use]
 pub fn quote_literal(text: &str) -> String {
-    let doubled = text.replace('\0', "").replace('\'', "''");
-    if doubled.contains('\\') { format!(" E'{}'", doubled.replace('\\', "\\\\")) } else { format!("'{doubled}'") }
+    escape_literal(&text.replace('\0', ""))
 }
 
 /// A value of postgresql.conf: in single quotes, with quotes doubled and backslashes and control characters escaped as

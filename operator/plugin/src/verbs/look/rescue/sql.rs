@@ -2,17 +2,10 @@
 
 use std::collections::HashMap;
 
+pub(crate) use pgherd_core::postgres::quote::{quote_identifier as quote_name, quote_literal as quote_text};
 use regex::{Captures, Regex};
 
 use crate::error::Result;
-
-pub(crate) fn quote_text(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
-}
-
-pub(crate) fn quote_name(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
 
 /// Replaces whole names such as `public.orders` or `DATABASE shop`. pg_dump always writes an object's name in that one way.
 /// It does not know dollar quotes, so it is not meant for the definition of a function.
