@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "a name that says everything needs no comment; nobody else uses this crate")]
 
+pub mod causes;
 pub mod client;
 pub mod lease;
 pub mod queries;

@@ -88,7 +88,7 @@ impl Fleet {
     }
 
     /// For errors after which the stand-in goes on, as kubelets and agents do.
-    pub(crate) fn complain(&self, about: &str, error: &dyn std::error::Error) {
+    pub(crate) fn complain(&self, about: &str, error: &(dyn std::error::Error + 'static)) {
         if self.errors.fetch_add(1, Relaxed) < ERRORS_SHOWN {
             eprintln!("warning: {about}: {}", describe_chain(error));
         }

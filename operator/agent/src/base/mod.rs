@@ -1,7 +1,6 @@
 //! What all other folders build on: who this instance is, where its files are, its clock, and the status that it shows.
 
 pub(crate) mod allocator;
-pub mod causes;
 pub mod clock;
 pub mod end_signals;
 pub mod file_work;
@@ -12,3 +11,5 @@ pub(crate) mod os;
 pub mod runtime;
 pub mod status_board;
 pub mod tasks;
+
+pub use pgherd_protocol::causes;

@@ -58,7 +58,7 @@ pub(super) enum Outcome {
     GaveWay(Shortage),
 }
 
-impl<E: std::error::Error> From<E> for Outcome {
+impl<E: std::error::Error + 'static> From<E> for Outcome {
     fn from(error: E) -> Self {
         Self::Skipped(describe_chain(&error))
     }

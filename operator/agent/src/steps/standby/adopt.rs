@@ -73,7 +73,7 @@ pub async fn adopt(agent: &Agent, system_id: &str) -> Result<(), StepError> {
     Box::pin(copy_anew(agent, system_id, &why, None)).await
 }
 
-fn not_yet(error: &dyn std::error::Error) -> StepError {
+fn not_yet(error: &(dyn std::error::Error + 'static)) -> StepError {
     StepError::Plan { what: WHAT, why: describe_chain(error) }
 }
 

@@ -145,7 +145,7 @@ async fn download(
     cancel: &CancellationToken,
 ) -> Result<(u64, BackupHold), StepError> {
     let failed_with = |why| StepError::Bootstrap { what: "failed to restore the backup", why };
-    let failed = |error: &dyn std::error::Error| failed_with(describe_chain(error));
+    let failed = |error: &(dyn std::error::Error + 'static)| failed_with(describe_chain(error));
     let (folder, backup) = (locate_incoming(&agent.layout), &plan.backup);
     let settings = build_restore_settings(agent)?;
     let hold = BackupHold::take(store, &plan.location).await.map_err(|error| failed(&error))?;
