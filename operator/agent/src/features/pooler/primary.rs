@@ -1,15 +1,16 @@
 //! Asks an instance that the register names whether it takes clients.
 
 use std::{
-    io,
     net::{IpAddr, SocketAddr},
     time::Duration,
 };
 
-use http::StatusCode;
+use axum::body::{Body, to_bytes};
+use http::{Request, Response, StatusCode, header::HOST};
+use hyper::{body::Incoming, client::conn::http1};
+use hyper_util::rt::TokioIo;
 use pgherd_core::agent_api::{POSTGRES_PORT, PROBE_PORT};
 use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
     time::{Instant, sleep, timeout},
 };
@@ -22,8 +23,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 const REPLICA_ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// A primary that serves is asked this often.
 const WATCH_EVERY: Duration = Duration::from_millis(200);
-/// Agents up to 0.8.0 don't announce their stop. They serve for longer than this after they were asked to stop.
-const OLD_AGENT_SERVES: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy)]
 pub(super) struct Instance {
@@ -63,50 +62,47 @@ impl Instance {
         self.is_ready("/readyz", REPLICA_ANSWER_TIMEOUT).await
     }
 
-    /// Returns when this primary is about to stop. It then waits a moment until the returned connection is closed.
-    pub(super) async fn await_stop(self) -> Option<TcpStream> {
+    /// Returns when this primary is about to stop. It then waits a moment until the returned answer is dropped, which closes its connection.
+    pub(super) async fn await_stop(self) -> Option<Response<Incoming>> {
         loop {
-            match self.ask("/stopz").await.ok()? {
-                (StatusCode::OK, connection) => return Some(connection),
-                (StatusCode::NO_CONTENT, _) => {}
-                _ => {
-                    sleep(OLD_AGENT_SERVES).await;
-                    return None;
-                }
+            let answer = self.ask("/stopz").await?;
+            match answer.status() {
+                StatusCode::OK => return Some(answer),
+                StatusCode::NO_CONTENT => {}
+                _ => return None,
             }
         }
     }
 
     /// How long ago a prepared statement has last failed there because its result had changed. None if none has, or if the agent does not
-    /// say that, as up to 0.10.0.
+    /// answer.
     pub(super) async fn age_of_stale_plan(self) -> Option<Duration> {
         let read = async {
-            let (_, mut stream) = self.ask("/plansz").await.ok().filter(|(status, _)| *status == StatusCode::OK)?;
-            let mut rest = String::new();
-            stream.read_to_string(&mut rest).await.ok()?;
-            rest.split_once("\r\n\r\n")?.1.parse().ok().map(Duration::from_millis)
+            let answer = self.ask("/plansz").await.filter(|answer| answer.status() == StatusCode::OK)?;
+            let body = to_bytes(Body::new(answer.into_body()), 64).await.ok()?;
+            str::from_utf8(&body).ok()?.parse().ok().map(Duration::from_millis)
         };
         timeout(ANSWER_TIMEOUT, read).await.ok()?
     }
 
     async fn is_ready(self, path: &str, time_limit: Duration) -> bool {
-        matches!(timeout(time_limit, self.ask(path)).await, Ok(Ok((StatusCode::OK, _))))
+        matches!(timeout(time_limit, self.ask(path)).await, Ok(Some(answer)) if answer.status() == StatusCode::OK)
     }
 
-    async fn ask(self, path: &str) -> io::Result<(StatusCode, TcpStream)> {
-        let mut stream = TcpStream::connect(self.probes).await?;
-        stream
-            .write_all(format!("GET {path} HTTP/1.1\r\nHost: pooler\r\nConnection: close\r\n\r\n").as_bytes())
-            .await?;
-        let mut answer = [0; "HTTP/1.1 200".len()];
-        stream.read_exact(&mut answer).await?;
-        Ok((StatusCode::from_bytes(&answer["HTTP/1.1 ".len()..]).map_err(io::Error::other)?, stream))
+    async fn ask(self, path: &str) -> Option<Response<Incoming>> {
+        let stream = TcpStream::connect(self.probes).await.ok()?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
+        tokio::spawn(connection);
+        sender.send_request(Request::get(path).header(HOST, "pooler").body(Body::empty()).ok()?).await.ok()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::{TcpListener, TcpSocket};
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::{TcpListener, TcpSocket},
+    };
 
     use super::*;
 
@@ -119,5 +115,39 @@ mod tests {
         assert!(primary.is_down().await);
         let _listening = postgres.listen(1).unwrap();
         assert!(!primary.is_down().await);
+    }
+
+    /// Gives this answer to the first request. Returns the instance, and the agent's end of the connection.
+    async fn answer_with(answer: &'static str) -> (Instance, impl Future<Output = TcpStream>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let serving = async move {
+            let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+            while !request.ends_with(b"\r\n\r\n") {
+                request.push(stream.read_u8().await.unwrap());
+            }
+            stream.write_all(answer.as_bytes()).await.unwrap();
+            stream
+        };
+        (Instance { probes: address, postgres: address }, serving)
+    }
+
+    #[tokio::test]
+    async fn the_connection_of_a_stop_notice_is_open_until_the_notice_is_dropped() {
+        let (instance, serving) = answer_with("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n").await;
+        let (notice, mut agent) = tokio::join!(instance.await_stop(), serving);
+        assert!(notice.is_some() && timeout(WATCH_EVERY, agent.read(&mut [0])).await.is_err());
+        drop(notice);
+        assert_eq!(timeout(Duration::from_secs(60), agent.read(&mut [0])).await.unwrap().unwrap(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_question_that_gets_no_answer_leaves_no_connection_behind() {
+        let (instance, serving) = answer_with("").await;
+        let mut agent = tokio::select! {
+            _ = instance.await_stop() => panic!("there was no answer"),
+            agent = serving => agent,
+        };
+        assert_eq!(timeout(Duration::from_secs(60), agent.read(&mut [0])).await.unwrap().unwrap(), 0);
     }
 }
