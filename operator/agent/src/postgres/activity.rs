@@ -12,6 +12,10 @@ use std::{
 
 use nix::unistd::Pid;
 use pgherd_core::{agent_api::WorkKind, postgres::lsn::Lsn, watchdog::Watchdog};
+use procfs_core::{
+    FromRead,
+    process::{Io, Status},
+};
 use tokio::time::{Instant, sleep};
 
 use super::{config::observe_segment_bytes, senders::serves_consumer, stray};
@@ -71,13 +75,10 @@ struct Counters {
 
 impl Counters {
     /// None if the process has ended. The thread's file leaves out what the process's commands have done, such as `restore_command`.
-    fn read(pid: Pid, (bytes, calls): (&str, &str)) -> Option<Self> {
-        let io = fs::read_to_string(format!("/proc/{pid}/task/{pid}/io")).ok()?;
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        let waits_for_disk = find_field(&status, "State").is_some_and(|state| state.starts_with('D'));
-        let number = |text: &str, name: &str| find_field(text, name)?.parse::<u64>().ok();
-        let sleeps_on_disk = number(&status, "voluntary_ctxt_switches").filter(|_| waits_for_disk);
-        Some(Self { bytes: number(&io, bytes)?, calls: number(&io, calls)?, sleeps_on_disk })
+    fn read(pid: Pid, select: fn(Io) -> (u64, u64)) -> Option<Self> {
+        let (bytes, calls) = select(Io::from_file(format!("/proc/{pid}/task/{pid}/io")).ok()?);
+        let on_disk = Status::from_file(format!("/proc/{pid}/status")).ok().filter(|it| it.state.starts_with('D'));
+        Some(Self { bytes, calls, sleeps_on_disk: on_disk.and_then(|status| status.voluntary_ctxt_switches) })
     }
 
     /// A sync moves no bytes, however long it takes. But its process is woken each time that the disk has completed a part of it.
@@ -86,10 +87,6 @@ impl Counters {
         let is_served = self.sleeps_on_disk.zip(before.sleeps_on_disk).is_some_and(|(now, before)| now > before);
         bytes / calls.max(1) >= DATA_BYTES_PER_CALL || is_served
     }
-}
-
-fn find_field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
-    text.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim()))
 }
 
 /// Measures the [`Activity`] of one start of the server.
@@ -124,8 +121,8 @@ impl ActivityMeter {
     }
 
     fn look_at(&mut self, pid: Pid, before: Option<&Counters>) {
-        const READS: (&str, &str) = ("rchar", "syscr");
-        const WRITES: (&str, &str) = ("wchar", "syscw");
+        const READS: fn(Io) -> (u64, u64) = |io| (io.rchar, io.syscr);
+        const WRITES: fn(Io) -> (u64, u64) = |io| (io.wchar, io.syscw);
         let (title, activity) = (stray::read_title(pid), &mut self.activity);
         let mut count_advance = |fields| {
             let Some(now) = Counters::read(pid, fields) else { return (0, 0) };

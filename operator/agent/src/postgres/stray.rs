@@ -7,6 +7,7 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use procfs_core::{FromRead, process::Stat};
 
 use crate::volume::folders::read_entries;
 
@@ -87,10 +88,7 @@ fn is_postgres(pid: i32) -> bool {
 
 /// The state of a process that is called `postgres`, as `ps` shows it: `R` while it runs or waits for a processor.
 pub(super) fn read_state(pid: i32) -> Option<char> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    let (before, after) = stat.rsplit_once(')')?;
-    let (_, name) = before.split_once('(')?;
-    after.trim_start().chars().next().filter(|_| name == "postgres")
+    Stat::from_file(format!("/proc/{pid}/stat")).ok().filter(|stat| stat.comm == "postgres").map(|stat| stat.state)
 }
 
 #[cfg(test)]

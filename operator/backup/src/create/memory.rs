@@ -16,6 +16,7 @@
 //! parts. A slow store becomes TCP backpressure, and the server waits.
 
 use pgherd_core::backup::windows::{Allowance, Beside};
+use procfs_core::{FromRead, process::Status};
 
 use super::BackupOptions;
 use crate::format::frames::{self, FrameError, FramePool};
@@ -64,9 +65,7 @@ impl BackupOptions {
 /// Peak resident memory of this process in bytes.
 #[must_use]
 pub fn observe_peak_rss() -> Option<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
-    line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok().map(|kilobytes| kilobytes * 1024)
+    Some(Status::from_file("/proc/self/status").ok()?.vmhwm? * 1024)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 use std::{fs, time::Duration};
 
 use pgherd_core::watchdog::Watchdog;
+use procfs_core::{FromRead, process::Io};
 use tokio::time::{Instant, sleep};
 
 /// A test restore is given up when it has not advanced for this many hours.
@@ -26,9 +27,8 @@ pub(super) fn observe_moved_bytes() -> Option<u64> {
     let processes = fs::read_dir("/proc").ok()?.flatten();
     let processes =
         processes.filter(|entry| entry.file_name().to_str().is_some_and(|name| name.parse::<u32>().is_ok()));
-    let count = |line: &str| line.strip_prefix("rchar: ").or(line.strip_prefix("wchar: "))?.parse::<u64>().ok();
-    let counters = processes.filter_map(|process| fs::read_to_string(process.path().join("io")).ok());
-    counters.map(|text| text.lines().filter_map(count).sum::<u64>()).reduce(u64::saturating_add)
+    let counters = processes.filter_map(|process| Io::from_file(process.path().join("io")).ok());
+    counters.map(|io| io.rchar + io.wchar).reduce(u64::saturating_add)
 }
 
 #[cfg(test)]
