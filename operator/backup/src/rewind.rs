@@ -16,7 +16,7 @@ use crate::{
         transaction, xlog,
     },
     losses::Ending,
-    wal::{Cursor, Halt, PAGE_BYTES, Record, RecordHeader, RecordReader, WalChain, WholeRecord},
+    wal::{Cursor, Damage, Halt, PAGE_BYTES, Record, RecordHeader, RecordReader, WalChain, WholeRecord},
 };
 
 /// The end of a prepared transaction names that transaction last. If its record is longer than this, the transaction is unknown.
@@ -66,15 +66,16 @@ where
         let Some(mut segment) = read(begin).await else { break };
         let reading = spawn_blocking(move || {
             let (mut reader, mut last) = (RecordReader::default(), None);
-            let mut visit = |record: Record<'_>| {
-                if record.begin < fork && is_checkpoint(record) {
-                    last = Some(parse_checkpoint(record, &layout));
-                }
+            let mut visit = |record: Result<Record<'_>, Damage>| match record {
+                Ok(it) if it.begin < fork && is_checkpoint(it) => last = Some(parse_checkpoint(it, &layout)),
+                // It may have been a checkpoint.
+                Err(Damage::Checksum(at)) if at < fork => last = Some(None),
+                _ => {}
             };
-            reader.read(&segment, begin, &mut visit);
+            reader.search(&segment, begin, &mut visit);
             // A recycled file has the right name, but the pages of another position.
             let is_readable = reader.pages_end() > begin;
-            reader.read(&next_page, Lsn(begin.0 + segment_bytes), &mut visit);
+            reader.search(&next_page, Lsn(begin.0 + segment_bytes), &mut visit);
             segment.truncate(PAGE_BYTES);
             segment.shrink_to_fit();
             (is_readable, last, segment)
@@ -93,7 +94,7 @@ fn is_checkpoint(record: Record<'_>) -> bool {
     matches!(operation, Some((XLOG, xlog::SHUTDOWN_CHECKPOINT | xlog::ONLINE_CHECKPOINT)))
 }
 
-/// None if the record is damaged, or of another version.
+/// None if the record is of another version.
 fn parse_checkpoint(record: Record<'_>, layout: &VersionLayout) -> Option<Checkpoint> {
     let data = Some(WholeRecord::parse(record)?.main_data).filter(|data| data.len() == layout.checkpoint.bytes)?;
     // The lower half of the field is the ID, and the upper half counts the wraparounds.
@@ -213,6 +214,13 @@ mod tests {
         let [first, second] = build_wal(700);
         assert_eq!(search(&[None, second], 40).await, None);
         assert_eq!(search(&[first.clone(), first], 40).await, None);
+    }
+
+    #[tokio::test]
+    async fn an_earlier_checkpoint_does_not_stand_in_for_a_damaged_one() {
+        let mut wal = build_wal(700);
+        wal[1].as_mut().unwrap()[50] ^= 1;
+        assert_eq!(search(&wal, 40).await, None);
     }
 
     #[tokio::test]

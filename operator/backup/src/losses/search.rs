@@ -18,7 +18,7 @@ use crate::{
         record::OPERATION,
         transaction, xlog,
     },
-    wal::{Cursor, Event, Record, RecordHeader, RecordReader, RelationFile, WholeRecord},
+    wal::{Cursor, Damage, Event, Record, RecordHeader, RecordReader, RelationFile, WholeRecord},
 };
 
 /// Only the beginning of a larger record is read.
@@ -150,10 +150,11 @@ impl LossSearch {
     pub fn read(mut self, segment: &[u8], span: Range<Lsn>) -> Self {
         let mut reader = std::mem::take(&mut self.reader);
         self.has_switched = false;
-        reader.read(segment, span.start, |record| {
-            if self.flaw().is_none() {
-                self.flaw = self.note(record).err();
-            }
+        reader.search(segment, span.start, |record| match record {
+            _ if self.flaw.is_some() => {}
+            Ok(record) => self.flaw = self.note(record).err(),
+            Err(Damage::Checksum(at)) => (self.last_record, self.flaw) = (Some(at), Some(Flaw::Damaged(at))),
+            Err(Damage::GapAfter(last)) => self.flaw = Some(Flaw::BreaksOff(last)),
         });
         if self.flaw().is_none() && !self.has_switched && reader.pages_end() < span.end {
             self.flaw = Some(Flaw::BreaksOff(self.last_record.unwrap_or(span.start)));
@@ -184,9 +185,6 @@ impl LossSearch {
     fn note(&mut self, record: Record<'_>) -> Result<(), Flaw> {
         let damaged = Flaw::Damaged(record.begin);
         let header = RecordHeader::parse(record).ok_or(damaged)?;
-        if let Some(last) = self.last_record.filter(|last| *last != header.previous) {
-            return Err(Flaw::BreaksOff(last));
-        }
         let operation = Operation::of(&header);
         (self.last_record, self.has_switched) = (Some(record.begin), operation == Operation::SwitchSegment);
         let whole = match (header.bytes > RECORD_LIMIT_BYTES, operation) {

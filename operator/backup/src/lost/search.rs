@@ -1,4 +1,4 @@
-//! Looks for commits in the WAL of a branch. Only a search that has read every segment may say that there are none.
+//! Looks for commits in the WAL of a branch. Only a search that has read every record may say that there are none.
 
 use std::ops::Range;
 
@@ -14,7 +14,7 @@ use tokio::task::spawn_blocking;
 use crate::{
     recovery_plan::{Branch, ProofError, read_history},
     store::ObjectStore,
-    wal::{self, Event, EventKind, OpenTransactions, RecordReader, WalError, segment_name},
+    wal::{self, Damage, Event, EventKind, OpenTransactions, RecordReader, WalError, segment_name},
 };
 
 /// A branch of at most so many segments is read whole, because its commits may be only those of autovacuum.
@@ -88,10 +88,21 @@ where
         let (begin, range) = (Lsn(number * segment_bytes), range.clone());
         let Some(segment) = read(begin).await? else { return Ok(unless_all_is_read) };
         let reading = spawn_blocking(move || {
-            reader.read(&segment, begin, |record| {
-                let counts = open.is_clients_commit(record) && range.contains(&record.begin);
-                let commit = Event::parse(record).filter(|it| it.kind == EventKind::Commit && counts);
-                found = commit.map_or(found, |commit| Commits::Until(commit.time));
+            reader.search(&segment, begin, |record| match record {
+                Ok(record) => {
+                    let counts = open.is_clients_commit(record) && range.contains(&record.begin);
+                    found = match Event::parse(record).filter(|it| it.kind == EventKind::Commit && counts) {
+                        Some(commit) => Commits::Until(commit.time),
+                        // Damage before this record hides nothing of the branch.
+                        None if record.begin <= range.start => Commits::ProvenAbsent,
+                        None => found,
+                    };
+                }
+                Err(Damage::Checksum(at) | Damage::GapAfter(at)) if at < range.end => {
+                    tracing::warn!(%at, "the WAL is damaged, so the search for lost commits may miss some");
+                    found = if found == Commits::ProvenAbsent { unless_all_is_read } else { found };
+                }
+                Err(_) => {}
             });
             (reader, open, found)
         });
@@ -109,10 +120,16 @@ mod tests {
     use std::future::ready;
 
     use super::*;
-    use crate::wal::segment_with;
+    use crate::wal::{build_record, segment_with, sign};
 
     const SEGMENT: u64 = 1 << 20;
     const BEGIN: u64 = 3 * SEGMENT;
+
+    fn sign_both(segments: [Vec<u8>; 2]) -> [Option<Vec<u8>>; 2] {
+        let mut first = sign(segments.concat());
+        let second = first.split_off(first.len() / 2);
+        [Some(first), Some(second)]
+    }
 
     async fn search(segments: [Option<Vec<u8>>; 2]) -> Commits {
         let read = |begin: Lsn| ready(Ok(segments[usize::from(begin.0 > BEGIN)].clone()));
@@ -121,11 +138,36 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_search_that_has_read_every_segment_proves_that_there_is_no_commit() {
-        let [first, second] = [BEGIN, BEGIN + SEGMENT].map(|begin| Some(segment_with(begin, 0, &[30])));
+        let [first, second] = sign_both([BEGIN, BEGIN + SEGMENT].map(|begin| segment_with(begin, 0, &[30])));
         assert_eq!(search([first.clone(), second.clone()]).await, Commits::ProvenAbsent);
         assert_eq!(search([None, second]).await, Commits::Unknown);
         assert_eq!(search([first.clone(), None]).await, Commits::Unknown);
         assert_eq!(search([first.clone(), first]).await, Commits::Unknown, "the second file was recycled");
+    }
+
+    #[tokio::test]
+    async fn a_damaged_commit_does_not_prove_that_there_is_none() {
+        let search = |segment: Vec<u8>| {
+            search_commits(Lsn(BEGIN)..Lsn(BEGIN + SEGMENT), SEGMENT, move |_| ready(Ok(Some(segment.clone()))))
+        };
+        let mut segment = segment_with(BEGIN, 0, &[]);
+        segment[40..74].copy_from_slice(&build_record(0, 1, 0, &[255, 8, 0, 0, 0, 0, 0, 0, 0, 0]));
+        assert!(matches!(search(segment.clone()).await.unwrap(), Commits::Until(_)));
+        segment[40 + 17] ^= 2;
+        assert_eq!(search(segment).await.unwrap(), Commits::Unknown);
+    }
+
+    /// The records begin at 40, 72, 104 and 136, and the branch is the third of them.
+    #[tokio::test]
+    async fn damage_outside_of_the_branch_does_not_count() {
+        let (absent, unknown) = (Commits::ProvenAbsent, Commits::Unknown);
+        for (record, expected) in [(40, absent), (72, absent), (104, unknown), (136, absent)] {
+            let mut segment = sign(segment_with(BEGIN, 0, &[32; 4]));
+            segment[record + 4] ^= 1;
+            let read = |_| ready(Ok(Some(segment.clone())));
+            let found = search_commits(Lsn(BEGIN + 104)..Lsn(BEGIN + 136), SEGMENT, read).await.unwrap();
+            assert_eq!(found, expected, "{record}");
+        }
     }
 
     #[tokio::test]
@@ -135,7 +177,7 @@ mod tests {
         let record = first.len() - 40;
         first[record + 17] = 1;
         first[record + 24..record + 26].copy_from_slice(&[255, 38]);
-        let found = search([Some(first), Some(segment_with(BEGIN + SEGMENT, 24, &[]))]).await;
+        let found = search(sign_both([first, segment_with(BEGIN + SEGMENT, 24, &[])])).await;
         assert_eq!(found, Commits::Until("2000-01-01T00:00:00Z".parse().unwrap()));
     }
 }

@@ -54,7 +54,7 @@ impl Holdings {
     async fn find_unlisted(&self, store: &ObjectStore) -> Result<Option<String>, StoreError> {
         let Some(backup) = self.inventory.found.backups.last() else { return Ok(None) };
         let bytes = backup.wal_segment_bytes;
-        let last = self.wal.segments().numbers().next_back().and_then(|position| find_number(position, bytes));
+        let last = self.wal.segments().last().and_then(|run| find_number(run.end - 1, bytes));
         let last_history = self.wal.histories().last().copied();
         let timeline = last.map(|(timeline, _)| timeline).max(last_history).unwrap_or(TimelineId(1));
         let history = last_history.and_then(|timeline| self.inventory.histories.parse(timeline).ok()?);
@@ -79,7 +79,7 @@ impl Holdings {
     pub(crate) async fn take_wal(&mut self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), ProofError> {
         let Self { inventory, wal } = self;
         let segment_bytes = inventory.found.backups.last().map(|backup| backup.wal_segment_bytes);
-        let segments = wal.segments().into_numbers();
+        let segments = wal.segments().into_iter().flatten();
         inventory.replace_segments(segments.filter_map(|position| find_number(position, segment_bytes?)));
         let (listed, oldest) = (wal.histories(), inventory.found.backups.first().map(|backup| backup.timeline));
         if (&listed, oldest) != (&inventory.histories.listed, inventory.histories.read_from) {

@@ -16,8 +16,8 @@ use crate::{
     layout::ObjectKind,
     store::{Listing, ObjectStore, StoreError, StoredObject},
     wal::{
-        Runs, WalListing,
-        position::{Position, find_number, parse_key, render_name, render_start},
+        WalListing,
+        position::{Position, Runs, find_number, parse_key, render_name, render_start},
     },
 };
 
@@ -87,7 +87,7 @@ impl KnownSegments {
         archived: Position,
         newest: Position,
     ) -> Result<(), StoreError> {
-        if self.is_unsorted || (self.listed == END && self.present.count() < SMALL) {
+        if self.is_unsorted || (self.listed == END && count(&self.present) < SMALL) {
             self.listed = 0;
         }
         self.fresh = Runs::default();
@@ -139,9 +139,12 @@ impl KnownSegments {
         self.is_unsorted |= !std::iter::once(pass.reached.saturating_sub(1)).chain(positions.clone()).is_sorted();
         let end =
             if token.is_some() { positions.map(|position| position + 1).fold(pass.reached, u128::max) } else { END };
-        self.present.remove(pass.reached..end);
-        self.cold.remove(pass.reached..end);
-        self.fresh.insert(pass.reached..end);
+        // The sets panic on an empty range.
+        if pass.reached < end {
+            self.present.remove(pass.reached..end);
+            self.cold.remove(pass.reached..end);
+            self.fresh.insert(pass.reached..end);
+        }
         for (position, is_cold) in named {
             self.present.insert(position..position + 1);
             if is_cold {
@@ -154,7 +157,7 @@ impl KnownSegments {
 
     /// Tries to read the oldest and the newest of the cold segments.
     async fn observe_frozen(&self, Place { store, location }: Place<'_>) -> Result<bool, StoreError> {
-        let mut cold = self.cold.numbers();
+        let mut cold = self.cold.iter().cloned().flatten();
         for name in [cold.next(), cold.next_back()].into_iter().flatten().map(render_name) {
             let mut keys = [location.wal_key(&name), format!("{}{AGE_SUFFIX}", location.wal_key(&name))];
             if location.store.encryption.is_some() {
@@ -165,7 +168,7 @@ impl KnownSegments {
                     None => {}
                     Some(false) => break,
                     Some(true) => {
-                        tracing::warn!(key, segments = %self.cold.count(), "WAL in an archive class counts as missing");
+                        tracing::warn!(key, segments = %count(&self.cold), "WAL in an archive class counts as missing");
                         return Ok(true);
                     }
                 }
@@ -181,14 +184,19 @@ impl KnownSegments {
 
     /// Whether the present look has listed the place of this segment.
     pub(super) fn is_fresh(&self, position: Position) -> bool {
-        self.fresh.contains(position)
+        self.fresh.contains(&position)
     }
 
     /// The timeline and number of each segment that can be read.
     pub(super) fn readable(&self, segment_bytes: u64) -> impl Iterator<Item = (TimelineId, u64)> {
-        let readable = self.present.numbers().filter(|position| !(self.is_frozen && self.cold.contains(*position)));
+        let present = self.present.iter().cloned().flatten();
+        let readable = present.filter(|position| !(self.is_frozen && self.cold.contains(position)));
         readable.filter_map(move |position| find_number(position, segment_bytes))
     }
+}
+
+fn count(segments: &Runs) -> u128 {
+    segments.iter().map(|run| run.end - run.start).sum()
 }
 
 /// None for anything but a whole segment at its proper key.

@@ -7,8 +7,7 @@ use pgherd_core::postgres::lsn::Lsn;
 
 use super::{Cursor, image::ImageHeader, records::Record};
 use crate::headers::record::{
-    CHECKSUM_AT, FORK, HAS_IMAGE, LAST_BLOCK_ID, LONG_DATA, ORIGIN, RECORD_BYTES, SAME_FILE, SHORT_DATA,
-    TOP_TRANSACTION,
+    FORK, HAS_IMAGE, LAST_BLOCK_ID, LONG_DATA, ORIGIN, RECORD_BYTES, SAME_FILE, SHORT_DATA, TOP_TRANSACTION,
 };
 
 /// The file of a table or an index. The database is 0 for the catalogs that all databases share.
@@ -87,15 +86,11 @@ pub struct WholeRecord<'a> {
 }
 
 impl<'a> WholeRecord<'a> {
-    /// None for a record that is damaged, or of which the reader has kept only the beginning.
+    /// None for a record that is malformed, or of which the reader has kept only the beginning.
     #[must_use]
     pub fn parse(record: Record<'a>) -> Option<Self> {
         let header = RecordHeader::parse(record)?;
-        let (start, body) = record.head.split_at_checked(RECORD_BYTES)?;
-        let checksum = crc32c::crc32c_append(crc32c::crc32c(body), &start[..CHECKSUM_AT]);
-        if Cursor::at(start, CHECKSUM_AT).u32()? != checksum {
-            return None;
-        }
+        let body = record.head.get(RECORD_BYTES..header.bytes)?;
         let (mut cursor, mut blocks) = (Cursor(body), Vec::<Block>::new());
         let (mut payload_bytes, mut main_bytes) = (0, 0);
         // The headers end where only the bytes remain that they have announced.
@@ -179,7 +174,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn blocks_and_main_data_are_found_unless_a_byte_has_changed() {
+    fn blocks_and_main_data_are_found_unless_the_end_is_missing() {
         let file = [1663u32, 5, 16_400].map(u32::to_le_bytes).concat();
         let first = [&[0, 0x20, 2, 0][..], &file, &[7, 0, 0, 0]].concat();
         let second = [1, SAME_FILE | 0x22, 1, 0, 9, 0, 0, 0];
@@ -190,9 +185,7 @@ pub(crate) mod tests {
         assert_eq!(blocks.collect::<Vec<_>>(), [(16_400, true, 7, &b"ab"[..]), (16_400, false, 9, &b"c"[..])]);
         assert_eq!(record.main_data, b"main");
         for at in 0..bytes.len() {
-            let mut changed = bytes.clone();
-            changed[at] ^= 1;
-            assert!(parse(&changed).is_none() && parse(&bytes[..at]).is_none(), "byte {at}");
+            assert!(parse(&bytes[..at]).is_none(), "byte {at}");
         }
     }
 

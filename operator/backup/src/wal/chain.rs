@@ -6,8 +6,8 @@ use std::ops::Range;
 use pgherd_core::postgres::lsn::Lsn;
 
 use super::{
-    Cursor, PAGE_BYTES, WalEnd,
-    end::{Flaw, Halt, OpenRecord},
+    Cursor, PAGE_BYTES, RecordReader, WalEnd,
+    end::{Flaw, Halt},
     records::{parse_page_header, u32_at},
 };
 use crate::headers::{
@@ -21,7 +21,7 @@ pub(crate) struct WalChain {
     pub(crate) end: WalEnd,
     /// Where the reading goes on.
     position: u64,
-    open: Option<OpenRecord>,
+    reader: RecordReader,
     /// The rest of a record from an earlier segment may come first.
     is_before_first_record: bool,
     limit: Lsn,
@@ -39,7 +39,7 @@ impl WalChain {
         Self {
             end: WalEnd::at(span.start, segment_bytes),
             position: span.start.0,
-            open: None,
+            reader: RecordReader::default(),
             is_before_first_record: span.start.0.is_multiple_of(segment_bytes),
             limit: span.end,
             timeline: 0,
@@ -85,7 +85,7 @@ impl WalChain {
         }
         match self.is_before_first_record {
             true => self.skip_continued(page),
-            false => self.end.read_records(page, self.position, &mut self.open, self.limit),
+            false => self.end.read_records(page, self.position, &mut self.reader, self.limit),
         }
     }
 
@@ -93,7 +93,7 @@ impl WalChain {
     fn skip_flaw(&mut self) -> u64 {
         let next = (self.position + 1).next_multiple_of(PAGE_BYTES as u64).min(self.trusted.0);
         self.before_skip = self.end.last_record.take().or(self.before_skip);
-        (self.open, self.end.lsn) = (None, Lsn(next));
+        (self.reader, self.end.lsn) = (RecordReader::default(), Lsn(next));
         self.is_before_first_record = next.is_multiple_of(PAGE_BYTES as u64);
         next
     }
@@ -132,9 +132,9 @@ pub fn begins_with_reset(segment: &[u8], begin: Lsn) -> bool {
 }
 
 fn is_valid_record(segment: &[u8], begin: Lsn, at: u64) -> bool {
-    let (mut end, mut position, mut open) = (WalEnd::at(Lsn(at), segment.len() as u64), at, None);
+    let (mut end, mut position, mut reader) = (WalEnd::at(Lsn(at), segment.len() as u64), at, RecordReader::default());
     while let Some(page) = find_page(segment, begin, position) {
-        match end.read_records(page, position, &mut open, Lsn(at)) {
+        match end.read_records(page, position, &mut reader, Lsn(at)) {
             Ok(next) => position = next,
             Err(halt) => return halt == Halt::Limit,
         }
@@ -151,7 +151,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::wal::{end::tests::sign, segment_with};
+    use crate::wal::{segment_with, sign};
 
     const BEGIN: Lsn = Lsn(0x30_0000);
 

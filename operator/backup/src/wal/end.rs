@@ -3,20 +3,10 @@
 
 use std::io;
 
-use crc32c::crc32c_append;
 use jiff::Timestamp;
 use pgherd_core::postgres::lsn::Lsn;
 
-use super::{
-    Cursor, Event, EventKind, PAGE_BYTES, Record,
-    event::is_switch,
-    records::{HEAD_BYTES, parse_page_header, record_length, u32_at},
-};
-use crate::headers::{
-    PageFlags,
-    record::{ALIGNMENT, CHECKSUM_AT, LINK_AT, RECORD_BYTES},
-    wal_page::FLAGS_AT,
-};
+use super::{Event, EventKind, PAGE_BYTES, RecordReader, event::is_switch};
 
 /// How far WAL is known to be valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,38 +45,6 @@ pub(crate) enum Halt {
     Limit,
 }
 
-/// A record that is being read.
-#[derive(Debug)]
-pub(super) struct OpenRecord {
-    begin: u64,
-    head: Vec<u8>,
-    missing_bytes: usize,
-    /// The checksum of the bytes after the record's header.
-    body_checksum: u32,
-}
-
-impl OpenRecord {
-    /// Takes from the beginning of `bytes` what belongs to the record, and returns the number of those bytes.
-    fn take(&mut self, bytes: &[u8]) -> usize {
-        let own = &bytes[..self.missing_bytes.min(bytes.len())];
-        let of_header = RECORD_BYTES.saturating_sub(self.head.len()).min(own.len());
-        self.body_checksum = crc32c_append(self.body_checksum, &own[of_header..]);
-        self.head.extend_from_slice(&own[..own.len().min(HEAD_BYTES - self.head.len())]);
-        self.missing_bytes -= own.len();
-        own.len()
-    }
-
-    fn validate_after(&self, previous: Option<u64>) -> Result<(), Flaw> {
-        let checksum = crc32c_append(self.body_checksum, &self.head[..CHECKSUM_AT]);
-        let link = Cursor::at(&self.head, LINK_AT).u64();
-        match previous {
-            _ if u32_at(&self.head, CHECKSUM_AT) != Some(checksum) => Err(Flaw::Checksum),
-            Some(begin) if link != Some(begin) => Err(Flaw::Link),
-            _ => Ok(()),
-        }
-    }
-}
-
 impl WalEnd {
     /// Begins at a position between two records, up to which the WAL is known to be valid.
     #[must_use]
@@ -102,9 +60,9 @@ impl WalEnd {
         &mut self,
         mut read_page: impl FnMut(Lsn) -> io::Result<Option<[u8; PAGE_BYTES]>>,
     ) -> io::Result<()> {
-        let (mut position, mut open) = (self.lsn.0, None);
+        let (mut position, mut reader) = (self.lsn.0, RecordReader::default());
         while let Some(page) = read_page(Lsn(position - position % PAGE_BYTES as u64))?
-            && let Ok(next) = self.read_records(&page, position, &mut open, Lsn(u64::MAX))
+            && let Ok(next) = self.read_records(&page, position, &mut reader, Lsn(u64::MAX))
         {
             position = next;
         }
@@ -116,37 +74,16 @@ impl WalEnd {
         &mut self,
         page: &[u8; PAGE_BYTES],
         position: u64,
-        open: &mut Option<OpenRecord>,
+        reader: &mut RecordReader,
         limit: Lsn,
     ) -> Result<u64, Halt> {
-        let offset = (position % PAGE_BYTES as u64) as usize;
-        let address = position - offset as u64;
-        let (header_bytes, continued_bytes) = parse_page_header(page, address).ok_or(Halt::Invalid(Flaw::Page))?;
-        if Cursor::at(page, FLAGS_AT).u16().is_some_and(|flags| flags & PageFlags::of_page(page).overwrites_record != 0)
-        {
-            *open = None;
-        }
-        if offset == 0 && continued_bytes != open.as_ref().map_or(0, |record| record.missing_bytes) {
-            return Err(Halt::Invalid(Flaw::Continuation));
-        }
-        let mut at = offset.max(header_bytes);
-        while at < PAGE_BYTES {
-            let record = open.take().or_else(|| {
-                let (begin, missing_bytes) = (address + at as u64, record_length(page, at)?);
-                Some(OpenRecord { begin, head: Vec::new(), missing_bytes, body_checksum: 0 })
-            });
-            let mut record = record.ok_or(Halt::Invalid(Flaw::NoRecord))?;
-            at = (at + record.take(&page[at..])).next_multiple_of(ALIGNMENT);
-            if record.missing_bytes > 0 {
-                *open = Some(record);
-                break;
-            }
-            record.validate_after(self.last_record).map_err(Halt::Invalid)?;
-            if address + at as u64 > limit.0 {
+        reader.enter(page, position).map_err(Halt::Invalid)?;
+        while reader.advance(page, self.last_record).map_err(Halt::Invalid)? {
+            if reader.position() > limit {
                 return Err(Halt::Limit);
             }
-            (self.lsn, self.last_record) = (Lsn(address + at as u64), Some(record.begin));
-            let record = Record { begin: Lsn(record.begin), head: &record.head };
+            let record = reader.record();
+            (self.lsn, self.last_record) = (reader.position(), Some(record.begin.0));
             let event = Event::parse(record);
             self.last_commit = event.filter(|it| it.kind == EventKind::Commit).map(|it| it.time).or(self.last_commit);
             if is_switch(record) {
@@ -154,32 +91,19 @@ impl WalEnd {
                 return Ok(self.lsn.0);
             }
         }
-        address.checked_add(PAGE_BYTES as u64).ok_or(Halt::Limit)
+        position.saturating_add(1).checked_next_multiple_of(PAGE_BYTES as u64).ok_or(Halt::Limit)
     }
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::wal::{RecordReader, segment_with};
+    use crate::wal::{segment_with, sign};
 
     const BEGIN: u64 = 0x30_0000;
     const SEGMENT_BYTES: u64 = 1 << 20;
-
-    /// Links the records of a segment, and gives them their checksums. No record's header may cross the end of a page.
-    pub(in crate::wal) fn sign(mut segment: Vec<u8>) -> Vec<u8> {
-        let mut previous = BEGIN - 24;
-        RecordReader::keeping(usize::MAX).read(&segment.clone(), Lsn(BEGIN), |record| {
-            let header = &mut segment[usize::try_from(record.begin.0 - BEGIN).unwrap()..][..RECORD_BYTES];
-            header[8..16].copy_from_slice(&previous.to_le_bytes());
-            let checksum = crc32c_append(crc32c::crc32c(&record.head[RECORD_BYTES..]), &header[..CHECKSUM_AT]);
-            header[CHECKSUM_AT..].copy_from_slice(&checksum.to_le_bytes());
-            previous = record.begin.0;
-        });
-        segment
-    }
 
     /// The end as an offset in the segment.
     fn find_end(segment: &[u8], from: u64) -> u64 {

@@ -13,9 +13,9 @@ use pgherd_core::{
 };
 
 use super::{
-    Runs, WalName,
+    WalName,
     object::Names,
-    position::{Position, parse_key, render_name, render_start},
+    position::{Position, Runs, parse_key, render_name, render_start},
 };
 use crate::{
     layout::{ObjectKind, is_mirrored},
@@ -155,7 +155,7 @@ impl WalListing {
 
     fn has(&self, key: &str) -> bool {
         match parse_key(&self.location, key) {
-            Some(position) => if key.ends_with(AGE_SUFFIX) { &self.sealed } else { &self.plain }.contains(position),
+            Some(position) => if key.ends_with(AGE_SUFFIX) { &self.sealed } else { &self.plain }.contains(&position),
             None => key.strip_prefix(&self.folder).is_some_and(|path| self.others.contains_key(path)),
         }
     }
@@ -197,9 +197,7 @@ impl WalListing {
 
     /// The whole segments, whether they are encrypted or not.
     pub(crate) fn segments(&self) -> Runs {
-        let mut segments = self.plain.clone();
-        segments.insert_all(&self.sealed);
-        segments
+        &self.plain | &self.sealed
     }
 
     pub(crate) fn cold(&self) -> &Runs {
@@ -218,8 +216,8 @@ impl WalListing {
     /// The objects that `other` lacks. An empty object counts as absent on both sides.
     pub(crate) fn without(&self, other: &Self) -> Self {
         let mut missing = self.clone();
-        missing.plain.remove_all(&other.plain);
-        missing.sealed.remove_all(&other.sealed);
+        other.plain.iter().for_each(|run| missing.plain.remove(run.clone()));
+        other.sealed.iter().for_each(|run| missing.sealed.remove(run.clone()));
         missing.others.retain(|path, size| *size > 0 && other.others.get(path).is_none_or(|size| *size == 0));
         missing
     }
@@ -227,8 +225,8 @@ impl WalListing {
     /// The path of each object, with a size that it does not exceed.
     pub(crate) fn into_paths(self) -> impl Iterator<Item = (String, u64)> + Send + 'static {
         let Self { location, folder, plain, sealed, largest, others, .. } = self;
-        let plain = plain.into_numbers().map(|position| (position, ""));
-        let segments = plain.chain(sealed.into_numbers().map(|position| (position, AGE_SUFFIX)));
+        let plain = plain.into_iter().flatten().map(|position| (position, ""));
+        let segments = plain.chain(sealed.into_iter().flatten().map(|position| (position, AGE_SUFFIX)));
         let describe = move |(position, suffix): (Position, &'static str)| {
             let key = location.wal_key(&render_name(position));
             let size = largest.get(&find_subfolder(position)).copied().unwrap_or(u64::MAX);
@@ -273,7 +271,7 @@ mod tests {
             listing.forget(&format!("c/7/wal/{path}"));
         }
         listing.forget(&format!("other/7/wal/{NEXT}"));
-        assert_eq!(listing.segments().count(), 2, "the encrypted copy is still there");
+        assert_eq!(listing.segments().into_iter().flatten().count(), 2, "the encrypted copy is still there");
         assert_eq!(list_paths(listing), [NEXT, SEALED, HISTORY]);
     }
 

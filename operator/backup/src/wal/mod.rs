@@ -32,7 +32,6 @@ mod record_end;
 mod records;
 mod rival;
 mod room;
-mod runs;
 mod segment;
 mod spool;
 mod succession;
@@ -67,16 +66,19 @@ pub use owner::{
 };
 pub use push::{Destination, PushOutcome, Uploader, push};
 pub use record_end::find_record_end;
+pub(crate) use records::Damage;
 pub use records::{Record, RecordReader, last_record};
 pub use rival::{Rival, VolumeWal, find_rival};
 pub use room::UploadRoom;
-pub(crate) use runs::Runs;
 pub use spool::Spool;
 pub use succession::OwnWal;
 pub use takeover::{Actor, replace_owner};
 pub use timeline_switch::cut_at_switch;
 pub use uploads::Uploads;
 #[cfg(test)]
-pub(crate) use {blocks::tests::build_record, records::tests::segment_with};
+pub(crate) use {
+    blocks::tests::build_record,
+    records::tests::{segment_with, sign},
+};
 
 pub use crate::headers::page::PAGE_BYTES;

@@ -11,7 +11,7 @@ use pgherd_core::{
     },
 };
 
-use super::{RecordReader, event::is_switch, open_transactions::OpenTransactions};
+use super::{Damage, RecordReader, event::is_switch, open_transactions::OpenTransactions};
 
 /// So much is read at a time. A search that has found a commit ends after two pieces.
 const PIECE_BYTES: u64 = 64 << 10;
@@ -62,16 +62,18 @@ fn read_commits(
             return NewCommits::Unknown;
         }
         let Some(pages) = read(Lsn(at), end - at) else { return NewCommits::Unknown };
-        let mut is_switched = false;
-        reader.read_pages(&pages, Lsn(at), PAGE_BYTES as usize, |record| {
-            if range.contains(&record.begin) {
+        let (mut is_switched, mut is_damaged) = (false, false);
+        reader.search_pages(&pages, Lsn(at), PAGE_BYTES as usize, |record| match record {
+            Ok(record) if range.contains(&record.begin) => {
                 if ends_with_commit {
                     found = NewCommits::Until(WalPoint::before_record(history.timeline, record.begin).lsn);
                 }
                 (ends_with_commit, is_switched) = (open.is_clients_commit(record), is_switch(record));
             }
+            Ok(_) => {}
+            Err(Damage::Checksum(at) | Damage::GapAfter(at)) => is_damaged |= at < range.end,
         });
-        if !is_switched && reader.pages_end() < Lsn(end) {
+        if is_damaged || (!is_switched && reader.pages_end() < Lsn(end)) {
             return NewCommits::Unknown;
         }
         bytes_read += end - at;
@@ -89,7 +91,7 @@ mod tests {
     use pgherd_core::postgres::timeline::TimelineId;
 
     use super::*;
-    use crate::wal::segment_with;
+    use crate::wal::{segment_with, sign};
 
     const SEGMENT: u64 = 1 << 20;
     const BEGIN: u64 = 3 * SEGMENT;
@@ -106,7 +108,7 @@ mod tests {
         for (index, kind) in records.iter().enumerate() {
             segment[40 * (index + 1) + 16..][..2].copy_from_slice(kind);
         }
-        segment
+        sign(segment)
     }
 
     fn search(wal: &[u8], from: u64, to: u64) -> NewCommits {
@@ -125,10 +127,17 @@ mod tests {
     }
 
     #[test]
+    fn a_damaged_record_may_have_been_a_commit_unless_it_lies_behind_the_range() {
+        let mut wal = build_segment(BEGIN, &[CHECKPOINT, COMMIT]);
+        wal[80 + 17] ^= 2;
+        assert_eq!([search(&wal, 40, 80), search(&wal, 40, 120)], [NewCommits::None, NewCommits::Unknown]);
+    }
+
+    #[test]
     fn pages_may_be_missing_only_behind_a_switch() {
         let next = build_segment(BEGIN + SEGMENT, &[CHECKPOINT]);
         for (last, expected) in [(SWITCH, NewCommits::None), (CHECKPOINT, NewCommits::Unknown)] {
-            let wal = [build_segment(BEGIN, &[CHECKPOINT, last]), next.clone()].concat();
+            let wal = sign([build_segment(BEGIN, &[CHECKPOINT, last]), next.clone()].concat());
             assert_eq!(search(&wal, 40, SEGMENT + 80), expected);
         }
         let without_next = build_segment(BEGIN, &[CHECKPOINT, SWITCH]);

@@ -1,4 +1,4 @@
-//! A segment's name as a number, so that sets of segments can be kept as [ranges](super::Runs).
+//! A segment's name as a number, so that sets of segments can be kept as [ranges](Runs).
 
 use pgherd_core::{
     backup::record::{AGE_SUFFIX, ClusterLocation},
@@ -9,6 +9,9 @@ use super::{WalName, segment_name};
 
 /// The 24 hexadecimal digits of a segment's name as a number. Keys sort in the same order.
 pub(crate) type Position = u128;
+
+/// A set of segments. Those of an archive are mostly consecutive, so a long archive takes little memory.
+pub(crate) type Runs = rangemap::RangeSet<Position>;
 
 /// None for a name that is not that of a whole segment.
 pub(crate) fn parse_position(name: &str) -> Option<Position> {

@@ -91,7 +91,9 @@ fn wal_that_is_damaged_or_breaks_off_is_reported_with_the_losses_before_it() {
     assert_eq!(judge(&build_segment(&drafts[..4])), Some(Flaw::BreaksOff(position(last_delete))));
     segment[last_delete + 30] ^= 1;
     assert_eq!(judge(&segment), Some(Flaw::Damaged(position(last_delete))));
-    segment[last_delete + 8] ^= 1;
+    let (manager, info, body) = delete_row();
+    let of_another_history = build_record(8, manager, info, &body);
+    segment[last_delete..][..of_another_history.len()].copy_from_slice(&of_another_history);
     assert_eq!(judge(&segment), Some(Flaw::BreaksOff(position(last_commit))));
 }
 
