@@ -1,6 +1,6 @@
 //! The API of pgherd: `PostgresCluster`, `PostgresRole`, `BackupSchedule` and `Backup` in group `pgherd.dev`, version `v1alpha1`.
 //!
-//! Types only: no client and no decision. The spec's schema has no defaults, because a GitOps tool shows them as drift:
+//! It has no client, and decides only what the operator and the plugin must agree on. The spec's schema has no defaults, because a GitOps tool shows them as drift:
 //! the operator publishes the values in effect in `status`. The manifests in this folder are generated from these
 //! types by `make crds`.
 #![forbid(unsafe_code)]
@@ -10,6 +10,7 @@ pub mod chart;
 pub mod handover;
 pub mod manifest;
 pub mod names;
+mod needs;
 pub mod reasons;
 pub mod reference;
 pub mod v1alpha1;
