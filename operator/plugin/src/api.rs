@@ -1,8 +1,8 @@
-//! Talks to the API server in free JSON, and turns its errors into sentences.
+//! Talks to the API server, and turns its errors into sentences.
 
 mod dry_run;
 
-use std::{fmt::Display, pin::pin, time::Duration};
+use std::{fmt::Display, marker::PhantomData, pin::pin, time::Duration};
 
 use futures::AsyncReadExt;
 use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
@@ -13,6 +13,7 @@ use kube::{
     config::{KubeConfigOptions, Kubeconfig},
     core::Request,
 };
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 pub(crate) use self::dry_run::{Answer, Write};
@@ -20,6 +21,7 @@ use crate::{
     cli::Connection,
     error::{Error, Result},
     json::Fields,
+    objects::{Backup, Cluster, Object, Schedule},
 };
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -30,10 +32,54 @@ const FIELD_MANAGER: &str = "pgherd-plugin";
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) struct Kind(pub &'static str, pub &'static str);
 
+/// One of pgherd's own kinds, with the type of its objects.
+pub(crate) struct Own<T>(pub Kind, PhantomData<T>);
+
+impl<T> Copy for Own<T> {}
+
+impl<T> Clone for Own<T> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+/// A kind, and how its objects are read: pgherd's own into their types, and all others as free JSON.
+pub(crate) trait Resource: Copy {
+    type Object;
+
+    fn kind(self) -> Kind;
+
+    fn read(json: Value) -> Result<Self::Object>;
+}
+
+impl Resource for Kind {
+    type Object = Value;
+
+    fn kind(self) -> Kind {
+        self
+    }
+
+    fn read(json: Value) -> Result<Value> {
+        Ok(json)
+    }
+}
+
+impl<Spec: DeserializeOwned, Status: DeserializeOwned> Resource for Own<Object<Spec, Status>> {
+    type Object = Object<Spec, Status>;
+
+    fn kind(self) -> Kind {
+        self.0
+    }
+
+    fn read(json: Value) -> Result<Self::Object> {
+        Object::read(json)
+    }
+}
+
 pub(crate) const PGHERD: &str = "pgherd.dev/v1alpha1";
-pub(crate) const CLUSTERS: Kind = Kind(PGHERD, "postgresclusters");
-pub(crate) const BACKUPS: Kind = Kind(PGHERD, "backups");
-pub(crate) const SCHEDULES: Kind = Kind(PGHERD, "backupschedules");
+pub(crate) const CLUSTERS: Own<Cluster> = Own(Kind(PGHERD, "postgresclusters"), PhantomData);
+pub(crate) const BACKUPS: Own<Backup> = Own(Kind(PGHERD, "backups"), PhantomData);
+pub(crate) const SCHEDULES: Own<Schedule> = Own(Kind(PGHERD, "backupschedules"), PhantomData);
 pub(crate) const PODS: Kind = Kind("v1", "pods");
 pub(crate) const CLAIMS: Kind = Kind("v1", "persistentvolumeclaims");
 pub(crate) const CLASSES: Kind = Kind("storage.k8s.io/v1", "storageclasses");
@@ -78,22 +124,25 @@ impl Api {
         Self { namespace: namespace.to_owned(), ..self.clone() }
     }
 
-    pub(crate) async fn get(&self, kind: Kind, name: &str) -> Result<Value> {
+    pub(crate) async fn get<R: Resource>(&self, kind: R, name: &str) -> Result<R::Object> {
+        let kind = kind.kind();
         match self.send("get", kind, self.path(kind).get(name, &GetParams::default())?).await {
-            Err(Error::NotFound(why)) if kind == CLUSTERS => match self.list(CLUSTERS, &ListParams::default()).await {
+            Err(Error::NotFound(why)) if kind == CLUSTERS.kind() => match self.list(kind, &ListParams::default()).await
+            {
                 Ok(clusters) => Err(Error::NotFound(format!("{why}. {}", name_clusters(name, &clusters)))),
                 // The user may lack the right to list. The first error is the one that counts.
                 Err(_) => Err(Error::NotFound(why)),
             },
-            outcome => outcome,
+            outcome => R::read(outcome?),
         }
     }
 
     /// None if the object or its kind does not exist.
-    pub(crate) async fn find(&self, kind: Kind, name: &str) -> Result<Option<Value>> {
+    pub(crate) async fn find<R: Resource>(&self, kind: R, name: &str) -> Result<Option<R::Object>> {
+        let kind = kind.kind();
         match self.send("get", kind, self.path(kind).get(name, &GetParams::default())?).await {
             Err(Error::NotFound(_)) => Ok(None),
-            outcome => outcome.map(Some),
+            outcome => R::read(outcome?).map(Some),
         }
     }
 
@@ -105,19 +154,22 @@ impl Api {
         Ok(date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok()))
     }
 
-    pub(crate) async fn list(&self, kind: Kind, selection: &ListParams) -> Result<Vec<Value>> {
+    pub(crate) async fn list<R: Resource>(&self, kind: R, selection: &ListParams) -> Result<Vec<R::Object>> {
+        let kind = kind.kind();
         let mut list = self.send("list", kind, self.path(kind).list(selection)?).await?;
-        Ok(list.get_mut("items").and_then(Value::as_array_mut).map(std::mem::take).unwrap_or_default())
+        let items = list.get_mut("items").and_then(Value::as_array_mut).map(std::mem::take);
+        items.into_iter().flatten().map(R::read).collect()
     }
 
-    pub(crate) async fn create(&self, kind: Kind, object: &Value) -> Result<Value> {
+    pub(crate) async fn create(&self, kind: impl Resource, object: &Value) -> Result<Value> {
+        let kind = kind.kind();
         let options = PostParams { field_manager: Some(FIELD_MANAGER.to_owned()), ..PostParams::default() };
         self.send("create", kind, self.path(kind).create(&options, object.to_string().into_bytes())?).await
     }
 
     /// Merges a patch into a cluster. Fails with [`Error::Conflict`] if the cluster has changed since it was read.
-    pub(crate) async fn patch(&self, cluster: &Value, patch: Value) -> Result<Value> {
-        self.patch_as(CLUSTERS, cluster, patch).await
+    pub(crate) async fn patch(&self, cluster: &Cluster, patch: Value) -> Result<Cluster> {
+        Cluster::read(self.patch_as(CLUSTERS.kind(), &cluster.json, patch).await?)
     }
 
     /// The same for an object of any kind.
@@ -148,7 +200,8 @@ impl Api {
     }
 
     /// Fails with [`Error::Forbidden`] unless the user has this right.
-    pub(crate) async fn require(&self, verb: &str, kind: Kind, name: &str) -> Result<()> {
+    pub(crate) async fn require(&self, verb: &str, kind: impl Resource, name: &str) -> Result<()> {
+        let kind = kind.kind();
         let (resource, subresource) = kind.1.split_once('/').unwrap_or((kind.1, ""));
         let group = kind.0.split_once('/').unwrap_or_default().0;
         let review = json!({"spec": {"resourceAttributes": {

@@ -10,13 +10,15 @@ use jiff::{Timestamp, Zoned};
 use pgherd_crds::{
     Reason,
     reasons::Urgency,
-    v1alpha1::conditions::{
-        ACCESSIBLE, ARCHIVING, BACKUP_HEALTHY, CHANGES_PROCEED, COLLATIONS_CURRENT, FAILOVER_BLOCKED,
-        INSTANCES_CURRENT, MONITORED, PRIMARY_AVAILABLE, READY, RECONCILING, RECOVERY_SKIPPED, REPLICAS_READY,
-        ROLES_CURRENT, STALLED, STANDBY, SUSPENDED, VOLUMES_HAVE_ROOM, VOLUMES_STAY,
+    v1alpha1::{
+        conditions::{
+            ARCHIVING, CHANGES_PROCEED, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY, RECONCILING, RECOVERY_SKIPPED,
+            REPLICAS_READY, STALLED, SUSPENDED, VOLUMES_STAY,
+        },
+        postgres_cluster::{RestorePhase, StandbyPhase},
+        shared::Condition,
     },
 };
-use serde_json::Value;
 
 pub(crate) use self::{
     advice::Loss,
@@ -31,7 +33,7 @@ use self::{
 };
 use crate::{
     error::{DONE, NEEDS_YOU, NO_WRITES},
-    json::Fields,
+    objects::{Cluster, Text},
     time::age,
 };
 
@@ -39,19 +41,6 @@ use crate::{
 const ESCALATION_SECONDS: i64 = 900;
 /// The same without writes, and for an operator to notice a new spec.
 const SHORT_ESCALATION_SECONDS: i64 = 60;
-/// Troubles if False, also where the operator is too old to write `attention`.
-const BESIDE_READY: [&str; 10] = [
-    STANDBY,
-    VOLUMES_HAVE_ROOM,
-    ARCHIVING,
-    BACKUP_HEALTHY,
-    INSTANCES_CURRENT,
-    CHANGES_PROCEED,
-    COLLATIONS_CURRENT,
-    ACCESSIBLE,
-    ROLES_CURRENT,
-    MONITORED,
-];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum State {
@@ -82,8 +71,8 @@ impl Trouble {
         Self { reason: reason.to_owned(), message: message.to_owned(), since, urgency, advice: None, last_resort: None }
     }
 
-    fn of(condition: &Value) -> Self {
-        Self::new(condition.text("reason"), condition.text("message"), condition.time("lastTransitionTime"))
+    fn of(condition: &Condition) -> Self {
+        Self::new(&condition.reason, &condition.message, condition.last_transition_time.time())
     }
 
     fn escalate_after(mut self, seconds: i64, now: &Zoned) -> Self {
@@ -99,7 +88,7 @@ impl Trouble {
 }
 
 pub(crate) struct Diagnosis<'a> {
-    pub cluster: &'a Value,
+    pub cluster: &'a Cluster,
     pub state: State,
     /// Since when it takes no writes.
     pub since: Option<Timestamp>,
@@ -121,13 +110,15 @@ pub(crate) enum Doubt {
 }
 
 impl<'a> Diagnosis<'a> {
-    pub(crate) fn new(cluster: &'a Value, operator_is_away: bool, now: &Zoned) -> Self {
+    pub(crate) fn new(cluster: &'a Cluster, operator_is_away: bool, now: &Zoned) -> Self {
         let state = find_state(cluster);
         let since = find_outage_start(cluster, state);
         let time_limit = if state == State::New { ESCALATION_SECONDS } else { SHORT_ESCALATION_SECONDS };
         let outage = find_outage(cluster, state, since).map(|trouble| trouble.escalate_after(time_limit, now));
-        let mut others: Vec<_> =
-            find_others(cluster, state).map(|trouble| escalate(trouble, cluster, ESCALATION_SECONDS, now)).collect();
+        let needs = cluster.status.list_needs(now.timestamp());
+        let mut others: Vec<_> = find_others(cluster, state, &needs)
+            .map(|trouble| escalate(trouble, cluster, ESCALATION_SECONDS, now))
+            .collect();
         others.sort_by_key(|trouble| !trouble.needs_you());
         let is_down = outage.is_some();
         let of_members = find_in_members(cluster).filter(|_| is_down);
@@ -178,59 +169,51 @@ impl<'a> Diagnosis<'a> {
     }
 }
 
-pub(crate) fn find_state(cluster: &Value) -> State {
-    match Reason::parse(unavailable(cluster).text("reason")) {
+pub(crate) fn find_state(cluster: &Cluster) -> State {
+    match unavailable(cluster).and_then(|condition| Reason::parse(&condition.reason)) {
         Some(Reason::Hibernated | Reason::Retired) => State::Stopped,
         _ if is_standby(cluster) => State::Standby,
-        _ if cluster.given("status.systemId").is_none() => State::New,
+        _ if cluster.status.system_id.given().is_none() => State::New,
         Some(Reason::CommitsWait) => State::CommitsWait,
         _ if cluster.condition(PRIMARY_AVAILABLE, "True").is_none() => State::NoWrites,
-        // Operators that don't name themselves have no condition for it.
-        _ if cluster.at("status.operator").is_null() && lacks_voters(cluster) => State::CommitsWait,
         _ => State::Writes,
     }
 }
 
 /// It is a standby whose promotion is not complete.
-pub(crate) fn is_standby(cluster: &Value) -> bool {
-    matches!(cluster.text("status.standby.phase"), "Following" | "Promoting")
+pub(crate) fn is_standby(cluster: &Cluster) -> bool {
+    matches!(cluster.standby().phase, StandbyPhase::Following | StandbyPhase::Promoting)
 }
 
-/// The condition `PrimaryAvailable`; null while it is True.
-fn unavailable(cluster: &Value) -> &Value {
-    ["False", "Unknown"].iter().find_map(|status| cluster.condition(PRIMARY_AVAILABLE, status)).unwrap_or(&Value::Null)
-}
-
-fn lacks_voters(cluster: &Value) -> bool {
-    let ready = cluster.text("status.readyInstances").split('/').next().and_then(|ready| ready.parse::<i64>().ok());
-    cluster.text("status.synchronous.mode") == "Required"
-        && ready.zip(cluster.number("status.synchronous.replicas")).is_some_and(|(ready, needed)| ready <= needed)
+/// The condition `PrimaryAvailable`; none while it is True.
+fn unavailable(cluster: &Cluster) -> Option<&Condition> {
+    cluster.status.condition(PRIMARY_AVAILABLE).filter(|condition| condition.status != "True")
 }
 
 /// A hibernated cluster is Ready without a primary. After waking, only `Ready` tells since when one is missed. A standby has never had one.
-fn find_outage_start(cluster: &Value, state: State) -> Option<Timestamp> {
-    let unready = cluster.condition(READY, "False").and_then(|ready| ready.time("lastTransitionTime"));
-    let without_primary = unavailable(cluster).time("lastTransitionTime").filter(|_| !is_standby(cluster));
+fn find_outage_start(cluster: &Cluster, state: State) -> Option<Timestamp> {
+    let unready = cluster.condition(READY, "False").and_then(|ready| ready.last_transition_time.time());
+    let without_primary =
+        unavailable(cluster).and_then(|it| it.last_transition_time.time()).filter(|_| !is_standby(cluster));
     without_primary.max(unready).filter(|_| state != State::Writes)
 }
 
 /// Without an operator all the rest may be out of date.
-fn find_neglect(cluster: &Value, operator_is_away: bool, now: &Zoned) -> Option<Trouble> {
-    let edits = cluster.items("metadata.managedFields").iter().filter(|entry| entry["subresource"] != "status");
-    let edited = edits.filter_map(|entry| entry.time("time")).max();
+fn find_neglect(cluster: &Cluster, operator_is_away: bool, now: &Zoned) -> Option<Trouble> {
+    let edits = cluster.metadata.managed_fields.iter().flatten().filter(|entry| entry.subresource.text() != "status");
+    let edited = edits.filter_map(|entry| Some(entry.time.as_ref()?.0)).max();
     let is_neglected = is_unread(cluster) && edited.is_some_and(|edited| age(edited, now) >= SHORT_ESCALATION_SECONDS);
     let message = "no operator answers: no failover will happen, and this status may be old";
     (operator_is_away || is_neglected).then(|| Trouble::new(NO_OPERATOR, message, None))
 }
 
 /// The status is about an earlier spec.
-pub(crate) fn is_unread(cluster: &Value) -> bool {
-    cluster.number("status.observedGeneration") < cluster.number("metadata.generation")
-        && cluster.at("metadata.deletionTimestamp").is_null()
+pub(crate) fn is_unread(cluster: &Cluster) -> bool {
+    cluster.status.observed_generation < cluster.metadata.generation && cluster.metadata.deletion_timestamp.is_none()
 }
 
 /// Why clients can't write.
-fn find_outage(cluster: &Value, state: State, since: Option<Timestamp>) -> Option<Trouble> {
+fn find_outage(cluster: &Cluster, state: State, since: Option<Timestamp>) -> Option<Trouble> {
     if let Some(blocked) = cluster.condition(FAILOVER_BLOCKED, "True") {
         return Some(Trouble { reason: Reason::FailoverBlocked.to_string(), ..Trouble::of(blocked) });
     }
@@ -240,22 +223,18 @@ fn find_outage(cluster: &Value, state: State, since: Option<Timestamp>) -> Optio
         State::CommitsWait => (Reason::CommitsWait, "fewer replicas stream than spec.synchronous asks for"),
         State::New | State::NoWrites => (Reason::NoPrimaryYet, "the operator has not begun yet"),
     };
-    let reason = condition.given("reason").unwrap_or(reason.as_str());
-    let general = Trouble::new(reason, condition.given("message").unwrap_or(message), since);
-    let primary = cluster.member(cluster.text("status.primary"));
-    let own = primary
-        .given("message")
-        .map(|message| Trouble::new(primary.text("phase"), &format!("{}: {message}", primary.text("pod")), since));
-    let is_restoring = matches!(cluster.text("status.restore.phase"), "Stopping" | "Restoring");
+    let reason = condition.and_then(|it| it.reason.given()).unwrap_or(reason.as_str());
+    let general = Trouble::new(reason, condition.and_then(|it| it.message.given()).unwrap_or(message), since);
+    let own = cluster.member(cluster.status.primary.text()).and_then(|primary| {
+        Some(Trouble::new(primary.phase.as_str(), &format!("{}: {}", primary.pod, primary.message.given()?), since))
+    });
+    let restore = cluster.status.restore.as_ref();
+    let is_restoring = restore.is_some_and(|it| matches!(it.phase, RestorePhase::Stopping | RestorePhase::Restoring));
     Some(match (own, Reason::parse(reason)) {
         (Some(own), _) if own.reason == Reason::Failed => {
             // The operator may have a more exact word for the same error.
-            let stall = cluster.condition(STALLED, "True").filter(|stall| stall.text("message") == own.message);
-            Trouble::new(
-                stall.map_or(Reason::InstanceFailed.as_str(), |stall| stall.text("reason")),
-                &own.message,
-                since,
-            )
+            let stall = cluster.condition(STALLED, "True").filter(|stall| stall.message == own.message);
+            Trouble::new(stall.map_or(Reason::InstanceFailed.as_str(), |stall| &stall.reason), &own.message, since)
         }
         (own, _) if is_restoring => Trouble::new(Reason::Restoring.as_str(), &own.unwrap_or(general).message, since),
         (Some(own), Some(Reason::PrimaryUnavailable | Reason::Bootstrapping)) => match own.urgency {
@@ -267,47 +246,43 @@ fn find_outage(cluster: &Value, state: State, since: Option<Timestamp>) -> Optio
     })
 }
 
-fn find_others(cluster: &Value, state: State) -> impl Iterator<Item = Trouble> {
-    let stalled =
-        cluster.condition(STALLED, "True").map(|found| Trouble { urgency: Urgency::NeedsYou, ..Trouble::of(found) });
-    let repeats_outage =
-        |ready: &Value| [unavailable(cluster).text("reason"), FAILOVER_BLOCKED].contains(&ready.text("reason"));
+/// `needs` are the words for which the alert `PostgresNeedsYou` fires. Exactly these need the user before any time has passed.
+fn find_others<'a>(cluster: &'a Cluster, state: State, needs: &'a [String]) -> impl Iterator<Item = Trouble> + 'a {
+    let stalled = cluster.condition(STALLED, "True");
+    let is_blocked = cluster.condition(FAILOVER_BLOCKED, "True").is_some();
+    let repeats_outage = |ready: &Condition| {
+        is_blocked && ready.reason == FAILOVER_BLOCKED
+            || unavailable(cluster).is_some_and(|it| it.reason == ready.reason)
+    };
     let unready = match state {
         State::CommitsWait => cluster.condition(REPLICAS_READY, "False"),
         State::Standby => cluster.condition(READY, "False"),
         _ => cluster.condition(READY, "False").filter(|ready| !repeats_outage(ready)),
     };
-    let beside = cluster.items("status.conditions").iter().filter(move |condition| match condition.text("type") {
+    // `Ready` has one reason only, and an update or a stall would hide this one.
+    let of_replicas = cluster.condition(REPLICAS_READY, "False").filter(|it| needs.contains(&it.reason));
+    let beside = cluster.status.conditions.iter().filter(move |condition| is_shown_beside(cluster, state, condition));
+    let refused = cluster.status.restore.as_ref().filter(|restore| restore.phase == RestorePhase::Refused);
+    let refused = refused.map(|restore| Trouble::new(Reason::RestoreRefused.as_str(), restore.message.text(), None));
+    let all = stalled.or(unready).into_iter().chain(of_replicas).chain(beside).map(Trouble::of).chain(refused);
+    all.filter_map(|trouble| match needs.contains(&trouble.reason) {
+        true => Some(Trouble { urgency: Urgency::NeedsYou, ..trouble }),
+        // The status excuses the word, as it excuses a missing backup of a new cluster.
+        false => (!trouble.needs_you()).then_some(trouble),
+    })
+}
+
+fn is_shown_beside(cluster: &Cluster, state: State, condition: &Condition) -> bool {
+    match condition.type_.as_str() {
         READY | RECONCILING | STALLED | PRIMARY_AVAILABLE => false,
         // Each reason is shown once, and only this condition says what is at risk.
         VOLUMES_STAY => true,
-        _ if cluster.condition(VOLUMES_STAY, "False").is_some_and(|risk| risk["reason"] == condition["reason"]) => {
-            false
-        }
+        _ if cluster.condition(VOLUMES_STAY, "False").is_some_and(|risk| risk.reason == condition.reason) => false,
         // A change waits for as long as the cluster sleeps.
-        CHANGES_PROCEED if state == State::Stopped && condition.text("reason").ends_with("Waiting") => false,
-        // Neither can be otherwise before there is a database.
-        _ if state == State::New
-            && matches!(
-                Reason::parse(condition.text("reason")),
-                Some(Reason::NoBackup | Reason::FirstBackupPending | Reason::PoolerFailing)
-            ) =>
-        {
-            false
-        }
-        ARCHIVING if condition["reason"] == Reason::ArchivingPending.as_str() => true,
-        SUSPENDED | RECOVERY_SKIPPED => condition["status"] == "True",
-        type_ if BESIDE_READY.contains(&type_) && condition["status"] == "False" => true,
-        _ => cluster.text("status.attention").split(',').any(|reason| condition["reason"] == reason),
-    });
-    let refused = (cluster.text("status.restore.phase") == "Refused")
-        .then(|| Trouble::new(Reason::RestoreRefused.as_str(), cluster.text("status.restore.message"), None));
-    // `Ready` has one reason only, and an update or a stall would hide this one.
-    let replay = cluster.condition(REPLICAS_READY, "False").filter(|is| is["reason"] == Reason::ReplayStalled.as_str());
-    stalled
-        .or(unready.map(Trouble::of))
-        .into_iter()
-        .chain(replay.map(Trouble::of))
-        .chain(beside.map(Trouble::of))
-        .chain(refused)
+        CHANGES_PROCEED if state == State::Stopped && condition.reason.ends_with("Waiting") => false,
+        _ if state == State::New && condition.reason == Reason::FirstBackupPending => false,
+        ARCHIVING if condition.reason == Reason::ArchivingPending => true,
+        SUSPENDED | RECOVERY_SKIPPED => condition.status == "True",
+        _ => cluster.status.calls_attention_to(&condition.reason),
+    }
 }

@@ -1,9 +1,9 @@
-//! Reads objects as free JSON, so that older and newer operators are understood. A missing field reads as empty.
+//! Reads the objects of Kubernetes and of other projects, and the answers of programs, as free JSON. A missing field reads as empty.
 
 use jiff::Timestamp;
 use serde_json::Value;
 
-/// Fields by a path with dots, such as `status.primary`.
+/// Fields by a path with dots, such as `spec.holderIdentity`.
 pub(crate) trait Fields {
     fn at(&self, path: &str) -> &Value;
 
@@ -35,11 +35,6 @@ pub(crate) trait Fields {
     /// The condition of this type, if it has this status.
     fn condition(&self, type_: &str, status: &str) -> Option<&Value> {
         self.items("status.conditions").iter().find(|found| found["type"] == type_ && found["status"] == status)
-    }
-
-    /// A cluster's entry for this pod; null if it has none.
-    fn member(&self, pod: &str) -> &Value {
-        self.items("status.members").iter().find(|member| member["pod"] == pod).unwrap_or(&Value::Null)
     }
 }
 

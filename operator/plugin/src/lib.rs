@@ -9,6 +9,7 @@ mod entry_id;
 mod error;
 mod exec;
 mod json;
+mod objects;
 mod progress;
 mod request;
 mod screens;
@@ -76,8 +77,8 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
         return Err(Error::WrongCall("-A only lists clusters. With a verb, write -n NAMESPACE.".to_owned()));
     }
     if cli.output.is_some() && matches!(cli.verb, Some(Verb::Psql { .. } | Verb::Completion | Verb::Version)) {
-        // The releases before 0.4.0 accepted this, so it is no error.
-        terminal::warn("-o is ignored, because this verb has no output for programs. Options for psql go behind --.");
+        let why = "This verb has no output for programs, so leave out -o. Options for psql go behind --.";
+        return Err(Error::WrongCall(why.to_owned()));
     }
     let session = async move { Session::open(cli).await.map(move |session| &*Option::insert(slot, session)) };
     match &cli.verb {

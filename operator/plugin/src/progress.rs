@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use console::Term;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use serde_json::Value;
+use pgherd_crds::v1alpha1::postgres_cluster::MemberStatus;
 
-use crate::{error::Result, json::Fields};
+use crate::error::Result;
 
 /// How often the bar of a download is drawn.
 pub(crate) const REDRAW: Duration = Duration::from_millis(200);
@@ -20,10 +20,10 @@ pub(crate) struct Amount {
 
 impl Amount {
     /// Of an entry of `status.members`, which has a percentage in place of the total.
-    pub(crate) fn of_member(member: &Value) -> Option<Self> {
-        let done = member.at("progress.bytesDone").as_u64()?;
-        let total =
-            member.at("progress.percent").as_u64().and_then(|percent| done.saturating_mul(100).checked_div(percent));
+    pub(crate) fn of_member(member: &MemberStatus) -> Option<Self> {
+        let progress = member.progress.as_ref()?;
+        let done = u64::try_from(progress.bytes_done?).ok()?;
+        let total = progress.percent.and_then(|percent| done.saturating_mul(100).checked_div(percent.into()));
         Some(Self { done, total })
     }
 }
@@ -79,16 +79,19 @@ impl Bar {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::objects::Cluster;
 
     #[test]
     fn the_total_of_an_instances_copy_follows_from_its_percentage() {
-        let total = |percent: Value| {
-            Amount::of_member(&json!({"progress": {"bytesDone": 50, "percent": percent}})).unwrap().total
+        let read = |progress: Value| {
+            let cluster = Cluster::read(json!({"status": {"members": [{"progress": progress}]}})).unwrap();
+            Amount::of_member(&cluster.status.members[0])
         };
+        let total = |percent: Value| read(json!({"bytesDone": 50, "percent": percent})).unwrap().total;
         assert_eq!([json!(25), json!(0), Value::Null].map(total), [Some(200), None, None]);
-        assert_eq!(Amount::of_member(&json!({"progress": {"replayedLsn": "0/8"}})), None);
+        assert_eq!(read(json!({"replayedLsn": "0/8"})), None);
     }
 }

@@ -1,15 +1,22 @@
 //! What the plugin writes into a cluster to ask the operator for a change, and how it takes that back. Pure.
 
 use jiff::Timestamp;
-use pgherd_crds::{Reason, v1alpha1::conditions::STALLED};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{
+        conditions::STALLED,
+        postgres_cluster::{RestorePhase, StandbyPhase},
+    },
+};
 use serde_json::{Value, json};
 
 use crate::{
     entry_id::{EntryId, Position},
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
 };
 
+/// The field, as messages name it.
 pub(crate) const PROMOTE: &str = "spec.bootstrap.recovery.target.standby.promote";
 
 #[derive(Clone, Debug)]
@@ -24,7 +31,7 @@ pub(crate) enum Request {
     },
     /// `instances` is the number that the cluster had before.
     Retire {
-        instances: i64,
+        instances: u32,
     },
     Promote(Demand),
 }
@@ -39,12 +46,12 @@ pub(crate) enum Demand {
 
 impl Demand {
     /// Whether the standby's spec has this demand.
-    pub(crate) fn is_set(&self, cluster: &Value) -> bool {
-        let promote = cluster.at(PROMOTE);
+    pub(crate) fn is_set(&self, cluster: &Cluster) -> bool {
+        let Some(promote) = cluster.promote() else { return false };
         match self {
-            Self::Reached(time) => promote.time("reached") == Some(*time),
-            Self::Handover(token) => promote.text("handover") == token,
-            Self::ControlData(text) => promote.text("controlData") == text,
+            Self::Reached(time) => promote.reached.time() == Some(*time),
+            Self::Handover(token) => promote.handover.text() == token,
+            Self::ControlData(text) => promote.control_data.text() == text,
         }
     }
 }
@@ -79,37 +86,30 @@ impl Goal {
 
 impl Request {
     /// Refuses what would be carried out later, when the user no longer expects it, or would replace another request.
-    pub(crate) fn check(&self, cluster: &Value) -> Result<()> {
+    pub(crate) fn check(&self, cluster: &Cluster) -> Result<()> {
         let name = cluster.name();
         Err(Error::Refused(match self {
-            _ if cluster.at("spec.suspend") == true => {
+            _ if cluster.spec.suspend == Some(true) => {
                 format!("{name} is suspended, so this would be carried out later. Remove spec.suspend first.")
             }
-            _ if cluster.at("spec.instances") == 0 => format!("{name} is stopped. Raise spec.instances first."),
-            Self::Annotation { key, .. } if annotation(cluster, key).is_string() && !self.is_open(cluster) => {
-                format!("{name} has another request waiting, in the annotation {key}={}.", annotation(cluster, key))
+            _ if cluster.spec.instances == 0 => format!("{name} is stopped. Raise spec.instances first."),
+            Self::Annotation { key, value }
+                if let Some(other) = cluster.annotation(key).filter(|other| other != value) =>
+            {
+                format!("{name} has another request waiting, in the annotation {key}={other:?}.")
             }
             _ => return Ok(()),
         }))
     }
 
     /// As a merge patch.
-    pub(crate) fn build_patch(&self, cluster: &Value) -> Value {
-        // A merge would keep the fields of an earlier request.
-        let cleared = |path: &str| -> Value {
-            let fields = cluster.at(path).as_object().into_iter().flatten();
-            fields.map(|(name, _)| (name.clone(), Value::Null)).collect()
-        };
+    pub(crate) fn build_patch(&self, cluster: &Cluster) -> Value {
         match self {
             Self::Annotation { key, value } => json!({"metadata": {"annotations": {*key: value}}}),
             Self::Restore { id, goal } => {
-                let mut restore = cleared("spec.restore");
-                restore["id"] = json!(id);
-                if goal.time.is_some() || goal.position.is_some() {
-                    restore["target"] = cleared("spec.restore.target");
-                }
+                let mut restore = json!({"id": id});
                 goal.write_into(&mut restore);
-                json!({"spec": {"restore": restore}})
+                replace(json!({"spec": {"restore": restore}}), &cluster.json, 2)
             }
             Self::Retire { .. } => json!({"spec": {"retired": true, "instances": 0}}),
             Self::Promote(demand) => {
@@ -118,28 +118,27 @@ impl Request {
                     Demand::Handover(token) => ("handover", token.clone()),
                     Demand::ControlData(text) => ("controlData", text.clone()),
                 };
-                let mut promote = cleared(PROMOTE);
-                promote[key] = json!(value);
-                patch_promote(&promote)
+                replace(patch_promote(&json!({key: value})), &cluster.json, 6)
             }
         }
     }
 
     /// It stands in the object and has not begun. The operator checks a refused restore again every minute.
-    pub(crate) fn is_open(&self, cluster: &Value) -> bool {
+    pub(crate) fn is_open(&self, cluster: &Cluster) -> bool {
         match self {
-            Self::Annotation { key, value } => annotation(cluster, key) == value,
+            Self::Annotation { key, value } => cluster.annotation(key) == Some(value),
             Self::Restore { id, .. } => {
-                let answer = cluster.at("status.restore");
-                cluster.text("spec.restore.id") == id && (answer.text("id") != id || answer["phase"] == "Refused")
+                let is_asked = cluster.spec.restore.as_ref().is_some_and(|restore| restore.id == *id);
+                let answer = cluster.status.restore.as_ref().filter(|answer| answer.id == *id);
+                is_asked && answer.is_none_or(|answer| answer.phase == RestorePhase::Refused)
             }
-            Self::Retire { .. } => cluster.at("spec.retired") == true && cluster.at("status.handover").is_null(),
+            Self::Retire { .. } => cluster.spec.retired == Some(true) && cluster.status.handover.is_none(),
             Self::Promote(demand) => {
-                let stall = cluster.condition(STALLED, "True").and_then(|stall| Reason::parse(stall.text("reason")));
+                let stall = cluster.condition(STALLED, "True").and_then(|stall| Reason::parse(&stall.reason));
                 // A token stays unless it is refused: its source has stopped, and clients wait for this promotion.
                 let may_go = !matches!(demand, Demand::Handover(_))
                     || matches!(stall, Some(Reason::PromotionRefused | Reason::InvalidSpec));
-                may_go && demand.is_set(cluster) && cluster.text("status.standby.phase") == "Following"
+                may_go && demand.is_set(cluster) && cluster.standby().phase == StandbyPhase::Following
             }
         }
     }
@@ -154,17 +153,37 @@ impl Request {
     }
 }
 
-fn patch_promote(promote: &Value) -> Value {
-    json!({"spec": {"bootstrap": {"recovery": {"target": {"standby": {"promote": promote}}}}}})
+/// A merge would keep the fields of an earlier request. So from this depth on, the patch removes the fields that it does not set.
+fn replace(mut patch: Value, present: &Value, depth: usize) -> Value {
+    let Some(fields) = patch.as_object_mut() else { return patch };
+    for (name, old) in present.as_object().into_iter().flatten() {
+        match fields.get_mut(name) {
+            Some(new) => *new = replace(new.take(), old, depth.saturating_sub(1)),
+            None if depth == 0 => fields.extend([(name.clone(), Value::Null)]),
+            None => {}
+        }
+    }
+    patch
 }
 
-fn annotation<'a>(cluster: &'a Value, key: &str) -> &'a Value {
-    &cluster.at("metadata.annotations")[key]
+/// A patch that sets the fields which are null in `shape` to what the cluster has there, with all that the plugin does not know.
+pub(crate) fn build_excerpt(shape: &Value, cluster: &Value) -> Value {
+    match shape.as_object() {
+        Some(fields) => {
+            fields.iter().map(|(name, inner)| (name.clone(), build_excerpt(inner, &cluster[name]))).collect()
+        }
+        None => cluster.clone(),
+    }
+}
+
+pub(crate) fn patch_promote(promote: &Value) -> Value {
+    json!({"spec": {"bootstrap": {"recovery": {"target": {"standby": {"promote": promote}}}}}})
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{json::Fields, objects::tests::typed};
 
     fn restore() -> Request {
         Request::Restore { id: "new".into(), goal: Goal { time: Some(Timestamp::UNIX_EPOCH), ..Goal::default() } }
@@ -174,11 +193,11 @@ mod tests {
     fn a_restore_keeps_nothing_of_an_earlier_one() {
         let cluster = json!({"spec": {"restore": {"id": "old", "timeline": 1, "target": {"lsn": "0/1"}}}});
         let expected = json!({"id": "new", "timeline": null, "target": {"lsn": null, "time": "1970-01-01T00:00:00Z"}});
-        assert_eq!(restore().build_patch(&cluster).at("spec.restore"), &expected);
+        assert_eq!(restore().build_patch(typed(&cluster)).at("spec.restore"), &expected);
         let latest =
             Request::Restore { id: "new".into(), goal: Goal { time: None, timeline: Some(2), position: None } };
         assert_eq!(
-            latest.build_patch(&cluster).at("spec.restore"),
+            latest.build_patch(typed(&cluster)).at("spec.restore"),
             &json!({"id": "new", "timeline": 2, "target": null})
         );
     }
@@ -188,15 +207,15 @@ mod tests {
         let cluster = json!({"spec": {"restore": {"id": "old", "target": {"time": "1970-01-01T00:00:00Z"}}}});
         let request = Request::Restore { id: "new".into(), goal: Goal::before("2:0/E02858".parse().unwrap()) };
         let expected = json!({"id": "new", "timeline": 2, "target": {"lsn": "0/E02858", "time": null}});
-        assert_eq!(request.build_patch(&cluster).at("spec.restore"), &expected);
+        assert_eq!(request.build_patch(typed(&cluster)).at("spec.restore"), &expected);
     }
 
     #[test]
     fn only_our_own_restore_is_taken_back_and_only_if_it_has_not_begun() {
         let is_open = |asked: &str, id: &str, phase: &str| {
-            restore().is_open(
+            restore().is_open(typed(
                 &json!({"spec": {"restore": {"id": asked}}, "status": {"restore": {"id": id, "phase": phase}}}),
-            )
+            ))
         };
         assert!(is_open("new", "old", "Completed") && is_open("new", "new", "Refused"));
         assert!(!is_open("new", "new", "Stopping") && !is_open("other", "other", "Refused"));
@@ -205,15 +224,15 @@ mod tests {
     #[test]
     fn a_retirement_is_taken_back_until_there_is_a_token_and_a_token_only_if_it_is_refused() {
         let retire = Request::Retire { instances: 3 };
-        assert!(retire.is_open(&json!({"spec": {"retired": true}})));
-        assert!(!retire.is_open(&json!({"spec": {"retired": true}, "status": {"handover": "pgherd1-A"}})));
+        assert!(retire.is_open(typed(&json!({"spec": {"retired": true}}))));
+        assert!(!retire.is_open(typed(&json!({"spec": {"retired": true}, "status": {"handover": "pgherd1-A"}}))));
 
         let is_open = |demand: &Demand, phase: &str, stall: &str| {
             let request = Request::Promote(demand.clone());
-            let mut cluster = request.build_patch(&Value::Null);
+            let mut cluster = request.build_patch(typed(&Value::Null));
             let conditions = [json!({"type": "Stalled", "status": "True", "reason": stall})];
             cluster["status"] = json!({"standby": {"phase": phase}, "conditions": conditions});
-            request.is_open(&cluster)
+            request.is_open(typed(&cluster))
         };
         let (time, token) = (Demand::Reached(Timestamp::UNIX_EPOCH), Demand::Handover("pgherd1-A".into()));
         assert!(is_open(&time, "Following", "") && !is_open(&time, "Promoting", ""));
@@ -222,18 +241,20 @@ mod tests {
 
     #[test]
     fn a_time_replaces_a_token() {
-        let standby = Request::Promote(Demand::Handover("pgherd1-A".into())).build_patch(&Value::Null);
-        let patch = Request::Promote(Demand::Reached(Timestamp::UNIX_EPOCH)).build_patch(&standby);
+        let standby = Request::Promote(Demand::Handover("pgherd1-A".into())).build_patch(typed(&Value::Null));
+        let patch = Request::Promote(Demand::Reached(Timestamp::UNIX_EPOCH)).build_patch(typed(&standby));
         assert_eq!(patch.at(PROMOTE), &json!({"reached": "1970-01-01T00:00:00Z", "handover": null}));
     }
 
     #[test]
     fn nothing_is_asked_for_later_or_over_another_request() {
         let request = Request::Annotation { key: "a", value: "any".into() };
-        let asked = |value: &str| json!({"metadata": {"annotations": {"a": value}}});
-        for cluster in [json!({"spec": {"suspend": true}}), json!({"spec": {"instances": 0}}), asked("shop-1")] {
-            assert_eq!(request.check(&cluster).unwrap_err().exit_code(), 5);
+        let asked = |value: &str| json!({"metadata": {"annotations": {"a": value}}, "spec": {"instances": 1}});
+        for cluster in
+            [json!({"spec": {"instances": 1, "suspend": true}}), json!({"spec": {"instances": 0}}), asked("shop-1")]
+        {
+            assert_eq!(request.check(typed(&cluster)).unwrap_err().exit_code(), 5);
         }
-        request.check(&asked("any")).unwrap();
+        request.check(typed(&asked("any"))).unwrap();
     }
 }

@@ -10,6 +10,7 @@ mod style;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use pgherd_crds::Reason;
 use serde_json::{Value, json};
 
 use self::style::mark;
@@ -20,7 +21,8 @@ pub(crate) use self::{
 };
 use crate::{
     diagnosis::{Diagnosis, State, Trouble, find_waits},
-    json::Fields,
+    objects::{Cluster, Text},
+    time,
 };
 
 /// Sorts those first that need a person most.
@@ -43,15 +45,25 @@ pub(crate) fn list(clusters: &[Diagnosis<'_>], with_namespace: bool, style: &Sty
         };
         let mut what: Vec<String> =
             troubles.iter().map(|trouble| format!("{}{}", mark(trouble), trouble.reason)).collect();
-        what.extend(find_waits(cluster).map(|wait| format!("~{}", wait.text("reason"))));
-        let ready = cluster.given("status.readyInstances").unwrap_or("-");
-        rows.push(row([cluster.text("metadata.namespace"), cluster.name(), state, ready, &what.join(" ")]));
+        what.extend(find_waits(cluster).map(|wait| format!("~{}", wait.reason)));
+        let ready = cluster.status.ready_instances.given().unwrap_or("-");
+        rows.push(row([cluster.namespace(), cluster.name(), state, ready, &what.join(" ")]));
     }
     let mut lines = layout::table(&rows, style.width);
     for (line, diagnosis) in lines.iter_mut().skip(1).zip(clusters) {
         *line = style.paint(line, diagnosis.exit_code());
     }
     lines
+}
+
+/// A trouble's message. That of a restore in place begins with its target.
+fn describe(cluster: &Cluster, trouble: &Trouble, style: &Style) -> String {
+    let has_ended = cluster.status.restore.as_ref().is_some_and(|restore| restore.completed_at.is_some());
+    let target = cluster.spec.restore.as_ref().and_then(|restore| restore.target.as_ref()?.time.time());
+    match target.filter(|_| trouble.reason == Reason::Restoring && !has_ended) {
+        Some(target) => format!("to {}, {}", time::second(target, &style.now), trouble.message),
+        None => trouble.message.clone(),
+    }
 }
 
 /// What `-o json` prints. Fields are only ever added.
@@ -84,12 +96,12 @@ pub(crate) fn summary(diagnosis: &Diagnosis<'_>, style: &Style) -> Value {
     };
     json!({
         "cluster": diagnosis.cluster.name(),
-        "namespace": diagnosis.cluster.at("metadata.namespace"),
-        "primary": diagnosis.cluster.at("status.primary"),
-        "version": diagnosis.cluster.at("status.version"),
-        "synchronous": diagnosis.cluster.at("status.synchronous"),
-        "lastBackup": diagnosis.cluster.at("status.lastBackup"),
-        "instances": diagnosis.cluster.items("status.members"),
+        "namespace": diagnosis.cluster.metadata.namespace,
+        "primary": diagnosis.cluster.status.primary,
+        "version": diagnosis.cluster.status.version,
+        "synchronous": diagnosis.cluster.records.synchronous,
+        "lastBackup": diagnosis.cluster.records.last_backup,
+        "instances": diagnosis.cluster.records.members,
         "state": state,
         "needsYou": diagnosis.needs_you(),
         "troubles": diagnosis.troubles.iter().map(trouble).collect::<Vec<_>>(),

@@ -10,7 +10,7 @@ use crate::{
     cli::{Cli, Connection},
     diagnosis::Diagnosis,
     error::{DONE, Error, Result},
-    json::Fields,
+    objects::Cluster,
     request::Request,
     screens::{self, Style, layout::wrap},
     terminal, time,
@@ -85,7 +85,7 @@ impl Session {
     }
 
     /// Ends a change. With `-o json` it prints the cluster's summary.
-    pub(crate) fn finish(&self, cluster: &Value) -> Result<i32> {
+    pub(crate) fn finish(&self, cluster: &Cluster) -> Result<i32> {
         if !self.wants_json {
             return Ok(DONE);
         }
@@ -103,15 +103,15 @@ impl Session {
     }
 
     /// Writes a request, unless the primary has changed since the user saw the cluster. Returns the cluster with it.
-    pub(crate) async fn submit(&self, seen: &Value, request: &Request) -> Result<Value> {
+    pub(crate) async fn submit(&self, seen: &Cluster, request: &Request) -> Result<Cluster> {
         self.submit_to(&self.api, seen, request).await
     }
 
     /// The same for a cluster in another namespace or context.
-    pub(crate) async fn submit_to(&self, api: &Api, seen: &Value, request: &Request) -> Result<Value> {
+    pub(crate) async fn submit_to(&self, api: &Api, seen: &Cluster, request: &Request) -> Result<Cluster> {
         let name = seen.name();
-        let build = |cluster: &Value| {
-            if ["metadata.uid", "status.term"].iter().any(|path| cluster.at(path) != seen.at(path)) {
+        let build = |cluster: &Cluster| {
+            if cluster.metadata.uid != seen.metadata.uid || cluster.status.term != seen.status.term {
                 return Err(Error::Refused(format!("{name} has got another primary meanwhile. Look at it again.")));
             }
             request.check(cluster)?;
@@ -121,7 +121,7 @@ impl Session {
         };
         let patched = update(api, name, build).await?;
         self.note_begun(name, &format!("kubectl pgherd status {name}"));
-        Ok(patched.unwrap_or_default())
+        Ok(patched.unwrap_or_else(|| seen.clone()))
     }
 
     /// Removes a request that has not begun: an operator that returns would carry it out hours later. True if it did.
@@ -146,8 +146,8 @@ impl Session {
 pub(crate) async fn update(
     api: &Api,
     name: &str,
-    build: impl Fn(&Value) -> Result<Option<Value>>,
-) -> Result<Option<Value>> {
+    build: impl Fn(&Cluster) -> Result<Option<Value>>,
+) -> Result<Option<Cluster>> {
     for _ in 0..TRIES {
         let cluster = api.get(CLUSTERS, name).await?;
         let Some(patch) = build(&cluster)? else { return Ok(None) };

@@ -24,16 +24,14 @@ pub(crate) mod show;
 pub(crate) mod take_over;
 pub(crate) mod top;
 
-use serde_json::Value;
-
 use crate::{
     diagnosis::is_standby,
     error::{Error, Result},
-    json::Fields,
+    objects::Cluster,
     screens::members::list_pods,
 };
 
-fn require_instance(cluster: &Value, pod: &str) -> Result<()> {
+fn require_instance(cluster: &Cluster, pod: &str) -> Result<()> {
     let pods = list_pods(cluster);
     if pods.iter().any(|known| known == pod) {
         return Ok(());
@@ -42,13 +40,13 @@ fn require_instance(cluster: &Value, pod: &str) -> Result<()> {
     Err(Error::WrongCall(format!("{} has no instance {pod}. It has {known}.", cluster.name())))
 }
 
-fn require_store(cluster: &Value) -> Result<()> {
-    match cluster.at("spec.backup.objectStore") {
+fn require_store(cluster: &Cluster) -> Result<()> {
+    match cluster.store() {
         _ if is_standby(cluster) => Err(Error::Refused(format!(
             "{} is a standby, and has no backups of its own until it is promoted. Run this on its source.",
             cluster.name()
         ))),
-        Value::Null => Err(Error::Refused(format!("{} has no backups. Set spec.backup.objectStore.", cluster.name()))),
+        None => Err(Error::Refused(format!("{} has no backups. Set spec.backup.objectStore.", cluster.name()))),
         _ => Ok(()),
     }
 }

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use console::Term;
-use serde_json::Value;
+use pgherd_crds::v1alpha1::postgres_cluster::MemberStatus;
 
 use crate::{
-    api::{Api, Kind},
+    api::{Api, Resource},
     error::{Error, Result},
     progress::{Amount, Bar},
     session::Session,
@@ -34,8 +34,8 @@ pub(crate) enum Step {
 
 impl Step {
     /// The step of an instance, which may be copying data.
-    pub(crate) fn of_member(member: &Value, text: String) -> Self {
-        match Amount::of_member(member) {
+    pub(crate) fn of_member(member: Option<&MemberStatus>, text: String) -> Self {
+        match member.and_then(Amount::of_member) {
             Some(amount) => Self::Copying(text, amount),
             None => Self::Going(text),
         }
@@ -43,23 +43,23 @@ impl Step {
 }
 
 /// Returns the object as it was at the end. An API server that does not answer is waited for.
-pub(crate) async fn follow(
+pub(crate) async fn follow<R: Resource>(
     session: &Session,
-    kind: Kind,
+    kind: R,
     name: &str,
-    judge: impl AsyncFnMut(&Value) -> Result<Step>,
-) -> Result<Value> {
+    judge: impl AsyncFnMut(&R::Object) -> Result<Step>,
+) -> Result<R::Object> {
     follow_in(session, &session.api, kind, name, judge).await
 }
 
 /// The same for an object in another namespace or context.
-pub(crate) async fn follow_in(
+pub(crate) async fn follow_in<R: Resource>(
     session: &Session,
     api: &Api,
-    kind: Kind,
+    kind: R,
     name: &str,
-    mut judge: impl AsyncFnMut(&Value) -> Result<Step>,
-) -> Result<Value> {
+    mut judge: impl AsyncFnMut(&R::Object) -> Result<Step>,
+) -> Result<R::Object> {
     let begun = Instant::now();
     let (mut answered, mut said) = (begun, String::new());
     let watching = async {

@@ -19,14 +19,14 @@ pub(crate) struct Look {
     /// List a transaction that deletes or updates at least so many rows [default: 1000]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..))]
     pub min_rows: Option<u64>,
-    // The next five flags are those of the verb `undo`. They were released here first.
+    // The next five fields are for the verb `undo`. The manual also offers `look --undo ID` for it.
     #[arg(long, hide = true, value_name = "ID", value_parser = parse_before, conflicts_with_all = ["dropped", "before", "at", "take", "from", "end"])]
     pub undo: Option<Before>,
     #[arg(long, hide = true)]
     pub merge: bool,
     #[arg(long, hide = true, value_name = "WHICH")]
     pub neighbours: Option<Inclusion>,
-    #[arg(long, hide = true, value_name = "ID", conflicts_with_all = ["dropped", "undo", "before", "at", "take", "from", "end"])]
+    #[arg(skip)]
     pub take_back: Option<EntrySpan>,
     #[arg(long, hide = true)]
     pub dry_run: bool,

@@ -1,4 +1,4 @@
-//! The command line means what the help says, and what it meant in each release.
+//! The command line means what the help says.
 
 use clap::CommandFactory;
 
@@ -39,6 +39,8 @@ fn wrong_calls_exit_with_2() {
         "check",
         "check shop -f shop.yaml",
         "restore shop",
+        "look shop --take-back 1:0/8",
+        "undo shop 1:0/8 --take-back --dry-run",
         "restore shop --to 10:21 --database app --in-place",
         "restore shop --to 10:21 --database app --into copy",
         "restore shop --to 10:21 --database app --let-postgres-try",
@@ -65,7 +67,7 @@ fn read_request(line: &str) -> String {
 }
 
 #[test]
-fn each_old_name_asks_for_the_same_as_its_new_one() {
+fn each_other_spelling_asks_for_the_same() {
     for (old, new) in [
         ("move shop --yes", "switchover shop --yes"),
         ("promote shop shop-1 --force --confirm shop", "switchover shop shop-1 --force --confirm shop"),
@@ -77,7 +79,6 @@ fn each_old_name_asks_for_the_same_as_its_new_one() {
             "look shop --undo 1:0/8..1:0/10 --merge --neighbours all --min-rows 5 -y",
             "undo shop 1:0/8..1:0/10 --merge --neighbours all --min-rows 5 -y",
         ),
-        ("look shop --take-back 1:0/8 -y", "undo shop 1:0/8 --take-back -y"),
     ] {
         assert_eq!(read_request(old), read_request(new));
     }

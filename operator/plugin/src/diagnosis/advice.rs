@@ -3,12 +3,17 @@
 use pgherd_crds::{
     Reason, names,
     reasons::{Help, LastResort, Urgency},
-    v1alpha1::conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, HISTORY_COMPLETE, REPLICAS_READY, STORE_USABLE},
+    v1alpha1::{
+        conditions::{BACKUP_HEALTHY, FAILOVER_BLOCKED, HISTORY_COMPLETE, REPLICAS_READY, STORE_USABLE},
+        postgres_cluster::MemberPhase::Known,
+    },
 };
-use serde_json::Value;
 
 use super::{State, find_state};
-use crate::{error::FIND_OPERATOR, json::Fields};
+use crate::{
+    error::FIND_OPERATOR,
+    objects::{Cluster, Text},
+};
 
 /// The one trouble that no operator can report.
 pub(super) const NO_OPERATOR: &str = "NoOperator";
@@ -69,7 +74,7 @@ pub(crate) struct Loss {
 }
 
 /// The advice that loses nothing.
-pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
+pub(super) fn advise(cluster: &Cluster, word: &str, message: &str) -> String {
     if word == NO_OPERATOR {
         return format!("bring it back: `{FIND_OPERATOR}`");
     }
@@ -81,9 +86,9 @@ pub(super) fn advise(cluster: &Value, word: &str, message: &str) -> String {
 }
 
 /// None if the trouble has no such advice, or if pgherd would refuse it. With a known cause of an outage, no data counts as lost.
-pub(super) fn find_last_resort(cluster: &Value, word: &str, message: &str, knows_cause: bool) -> Option<Loss> {
+pub(super) fn find_last_resort(cluster: &Cluster, word: &str, message: &str, knows_cause: bool) -> Option<Loss> {
     let reason = find_reason(cluster, word);
-    let is_primary = find_named_pod(cluster, message).is_some_and(|pod| pod == cluster.text("status.primary"));
+    let is_primary = find_named_pod(cluster, message).is_some_and(|pod| pod == cluster.status.primary.text());
     let LastResort { action, loses } = match reason {
         Reason::InstanceFailed | Reason::CrashLoopBackOff if is_primary && !knows_cause && has_archive(cluster) => {
             Reason::DataLost.help().last_resort
@@ -97,58 +102,57 @@ pub(super) fn find_last_resort(cluster: &Value, word: &str, message: &str, knows
 }
 
 /// A blocked failover is shown as one trouble, and its condition has the reason.
-fn find_reason(cluster: &Value, word: &str) -> Reason {
+fn find_reason(cluster: &Cluster, word: &str) -> Reason {
     let blocked = cluster.condition(FAILOVER_BLOCKED, "True").filter(|_| word == FAILOVER_BLOCKED);
-    Reason::parse(blocked.map_or(word, |blocked| blocked.text("reason"))).unwrap_or(Reason::Stalled)
+    Reason::parse(blocked.map_or(word, |blocked| blocked.reason.as_str())).unwrap_or(Reason::Stalled)
 }
 
-fn has_archive(cluster: &Value) -> bool {
-    cluster.given("status.systemId").is_some() && !cluster.at("spec.backup.objectStore").is_null()
+fn has_archive(cluster: &Cluster) -> bool {
+    cluster.status.system_id.given().is_some() && cluster.store().is_some()
 }
 
-fn has_backup(cluster: &Value) -> bool {
-    let health = cluster.condition(BACKUP_HEALTHY, "False").and_then(|it| Reason::parse(it.text("reason")));
+fn has_backup(cluster: &Cluster) -> bool {
+    let health = cluster.condition(BACKUP_HEALTHY, "False").and_then(|it| Reason::parse(&it.reason));
     has_archive(cluster) && !matches!(health, Some(Reason::NoBackup | Reason::FirstBackupPending))
 }
 
-fn has_member_in(cluster: &Value, phases: &[Reason]) -> bool {
-    let mut members = cluster.items("status.members").iter();
-    members.any(|member| Reason::parse(member.text("phase")).is_some_and(|phase| phases.contains(&phase)))
+fn has_member_in(cluster: &Cluster, phases: &[Reason]) -> bool {
+    cluster.status.members.iter().any(|member| matches!(member.phase, Known(phase) if phases.contains(&phase)))
 }
 
 /// Only an instance whose PostgreSQL runs can be promoted.
-fn can_be_forced(cluster: &Value) -> bool {
-    match cluster.at("status.election") {
-        Value::Null => has_member_in(cluster, &[Reason::Replica, Reason::Sealed]),
-        election => !election.items("answered").is_empty(),
+fn can_be_forced(cluster: &Cluster) -> bool {
+    match &cluster.status.election {
+        None => has_member_in(cluster, &[Reason::Replica, Reason::Sealed]),
+        Some(election) => !election.answered.is_empty(),
     }
 }
 
 /// A placeholder stays where the status does not tell the name.
-fn fill_in(action: &str, cluster: &Value, reason: Reason, message: &str) -> String {
+fn fill_in(action: &str, cluster: &Cluster, reason: Reason, message: &str) -> String {
     // The message names the missing pods. Promoting any but the one furthest ahead loses more.
-    let furthest = cluster.at("status.election.answered")[0].given("pod");
+    let furthest = cluster.status.election.as_ref().and_then(|election| election.answered.first()?.pod.given());
     let pod = match reason {
         Reason::OldData => furthest.or_else(|| find_named_pod(cluster, message)),
         _ if BLOCKED.contains(&reason) => furthest,
         _ => find_named_pod(cluster, message),
     };
-    let blocker = pod.and_then(|pod| cluster.member(pod).number("blockingPid"));
+    let blocker = pod.and_then(|pod| cluster.member(pod)?.blocking_pid);
     let secrets = list_secrets(cluster);
     let secret = split_names(message).find(|word| secrets.iter().any(|known| known == word));
-    let account = cluster.given("spec.serviceAccount.name").unwrap_or("NAME");
+    let account = cluster.account().unwrap_or("NAME");
     // A guess will do for a command that only reads.
     let awaited = find_awaited_pod(cluster, message).filter(|_| BLOCKED.contains(&reason));
     let suspect = awaited.or(pod).or_else(|| guess_troubled_pod(cluster, reason)).unwrap_or("POD");
-    let node = pod.and_then(|pod| cluster.member(pod).given("node")).unwrap_or("NODE");
-    let report = cluster.condition(HISTORY_COMPLETE, "False").map_or("", |report| report.text("message"));
+    let node = pod.and_then(|pod| cluster.member(pod)?.node.given()).unwrap_or("NODE");
+    let report = cluster.condition(HISTORY_COMPLETE, "False").map_or("", |report| report.message.as_str());
     let found_at = report.rsplit_once('=').map_or("TIME", |(_, time)| time);
     action
         .replace("commits=TIME", &format!("commits={found_at}"))
         .replace("node NODE", &format!("node {node}"))
         .replace("secret NAME", &format!("secret {}", secret.unwrap_or("NAME")))
         .replace("serviceaccount NAME", &format!("serviceaccount {account}"))
-        .replace("pgbs NAME", &format!("pgbs {}", cluster.given("status.unhealthySchedule").unwrap_or("NAME")))
+        .replace("pgbs NAME", &format!("pgbs {}", cluster.status.unhealthy_schedule.given().unwrap_or("NAME")))
         .replace("PID", &blocker.map_or("PID".to_owned(), |pid| pid.to_string()))
         .replace("CLUSTER", cluster.name())
         .replace("describe pod POD", &format!("describe pod {suspect}"))
@@ -157,17 +161,17 @@ fn fill_in(action: &str, cluster: &Value, reason: Reason, message: &str) -> Stri
 }
 
 /// The action of the reason's help, unless the cluster's state rules it out.
-fn choose_action(cluster: &Value, reason: Reason, pod: Option<&str>) -> String {
+fn choose_action(cluster: &Cluster, reason: Reason, pod: Option<&str>) -> String {
     let Help { action, urgency, .. } = reason.help();
-    let is_primary = pod.is_some() && pod == cluster.given("status.primary");
-    let has_data = cluster.given("status.systemId").is_some();
-    let has_blocker = pod.is_some_and(|pod| cluster.member(pod).number("blockingPid").is_some());
+    let is_primary = pod.is_some() && pod == cluster.primary();
+    let has_data = cluster.status.system_id.given().is_some();
+    let has_blocker = pod.and_then(|pod| cluster.member(pod)?.blocking_pid).is_some();
     let lacks_primary = find_state(cluster) == State::NoWrites && !has_member_in(cluster, &[Reason::Primary]);
     let without_store = WITHOUT_STORE.iter().find(|(word, _)| *word == reason && !has_archive(cluster));
     let action = without_store.map_or(action, |(_, action)| action);
     let action = match reason {
         Reason::InstanceFailed | Reason::CrashLoopBackOff | Reason::ErrorRepeats if !has_data => {
-            return match cluster.given("spec.bootstrap.recovery.from.backupRef.name") {
+            return match cluster.recovery().and_then(|recovery| recovery.from.backup_ref.as_ref()?.name.given()) {
                 Some(backup) => format!("the cluster is recovered from the Backup {backup}; {FIRST_START_FAILED}"),
                 None => FIRST_START_FAILED.to_owned(),
             };
@@ -185,14 +189,14 @@ fn choose_action(cluster: &Value, reason: Reason, pod: Option<&str>) -> String {
     action.to_owned()
 }
 
-/// Why requests to the object store fail, for a trouble that only says that they do. Releases up to 0.4.0 do not report the cause.
-fn find_store_cause(cluster: &Value, reason: Reason) -> Option<Reason> {
+/// Why requests to the object store fail, for a trouble that only says that they do.
+fn find_store_cause(cluster: &Cluster, reason: Reason) -> Option<Reason> {
     let is_of_store = matches!(reason, Reason::ArchiveFailing | Reason::NotArchiving | Reason::WindowUnknown);
-    if is_of_store { Reason::parse(cluster.condition(STORE_USABLE, "False")?.text("reason")) } else { None }
+    if is_of_store { Reason::parse(&cluster.condition(STORE_USABLE, "False")?.reason) } else { None }
 }
 
-fn advise_on_store(cluster: &Value, cause: Reason) -> String {
-    match (cause, cluster.given("spec.backup.objectStore.credentialsSecretRef.name")) {
+fn advise_on_store(cluster: &Cluster, cause: Reason) -> String {
+    match (cause, cluster.store().and_then(|store| store.credentials_secret_ref.as_ref()?.name.given())) {
         (Reason::WrongCredentials, Some(secret)) => {
             format!(
                 "correct the keys, or their rights on the bucket; no restart is needed: `kubectl edit secret {secret}`"
@@ -203,28 +207,28 @@ fn advise_on_store(cluster: &Value, cause: Reason) -> String {
     }
 }
 
-fn guess_troubled_pod(cluster: &Value, reason: Reason) -> Option<&str> {
-    let members = || cluster.items("status.members").iter();
-    if let Some(unready) = members().find(|member| !matches!(member.text("phase"), "Primary" | "Replica")) {
-        return unready.given("pod");
+fn guess_troubled_pod(cluster: &Cluster, reason: Reason) -> Option<&str> {
+    let members = || cluster.status.members.iter();
+    if let Some(unready) = members().find(|member| !matches!(member.phase, Known(Reason::Primary | Reason::Replica))) {
+        return unready.pod.given();
     }
     if !matches!(reason, Reason::CommitsWait | Reason::TooFewVoters) {
         return None;
     }
     // A replica that does not stream keeps its phase, and the status may report waiting commits before it blames a replica.
-    let blamed = cluster.condition(REPLICAS_READY, "False").and_then(|it| find_named_pod(cluster, it.text("message")));
-    blamed.or_else(|| members().find(|member| member.text("phase") == "Replica")?.given("pod"))
+    let blamed = cluster.condition(REPLICAS_READY, "False").and_then(|it| find_named_pod(cluster, it.message.as_str()));
+    blamed.or_else(|| members().find(|member| member.phase == Known(Reason::Replica))?.pod.given())
 }
 
 /// The pod in the message that a failover misses. That pod may not exist at present, so it need not be among the members.
-fn find_awaited_pod<'a>(cluster: &Value, message: &'a str) -> Option<&'a str> {
-    let missing = cluster.items("status.election.missing");
+fn find_awaited_pod<'a>(cluster: &Cluster, message: &'a str) -> Option<&'a str> {
+    let missing = cluster.status.election.as_ref().map_or(&[][..], |election| &election.missing);
     split_names(message).find(|word| missing.iter().any(|pod| pod == word)).or_else(|| find_named_pod(cluster, message))
 }
 
 /// The first of the cluster's pods that the message mentions, in whatever words.
-fn find_named_pod<'a>(cluster: &Value, message: &'a str) -> Option<&'a str> {
-    split_names(message).find(|word| !cluster.member(word).is_null())
+fn find_named_pod<'a>(cluster: &Cluster, message: &'a str) -> Option<&'a str> {
+    split_names(message).find(|word| cluster.member(word).is_some())
 }
 
 fn split_names(message: &str) -> impl Iterator<Item = &str> {
@@ -234,26 +238,24 @@ fn split_names(message: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The Secrets that the cluster uses.
-fn list_secrets(cluster: &Value) -> Vec<String> {
-    let references = [
-        "tls.secretRef",
-        "tls.clientCaSecretRef",
-        "pooler.tlsSecretRef",
-        "replicaPooler.tlsSecretRef",
-        "backup.objectStore.credentialsSecretRef",
-        "backup.objectStore.caSecretRef",
-        "backup.mirror.objectStore.caSecretRef",
-        "backup.encryption.identitySecretRef",
-    ];
-    let named = references.into_iter().filter_map(|field| cluster.given(&format!("spec.{field}.name")));
-    named.map(str::to_owned).chain([names::app_secret(cluster.name())]).collect()
+fn list_secrets(cluster: &Cluster) -> Vec<String> {
+    let (spec, backup) = (&cluster.spec, cluster.spec.backup.as_ref());
+    let of_tls = spec.tls.iter().flat_map(|tls| [&tls.secret_ref, &tls.client_ca_secret_ref]);
+    let of_poolers = spec.pooler.iter().chain(&spec.replica_pooler).map(|pooler| &pooler.tls_secret_ref);
+    let mirror = backup.and_then(|backup| Some(&backup.mirror.as_ref()?.object_store));
+    let of_stores = cluster.store().into_iter().chain(mirror).map(|store| &store.ca_secret_ref);
+    let identity = backup.and_then(|backup| Some(&backup.encryption.as_ref()?.identity_secret_ref));
+    let keys = cluster.store().and_then(|store| Some(&store.credentials_secret_ref.as_ref()?.name));
+    let named = of_tls.chain(of_poolers).chain(of_stores).flatten().chain(identity).map(|secret| &secret.name);
+    named.chain(keys).cloned().chain([names::app_secret(cluster.name())]).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::objects::tests::typed;
 
     fn build_cluster(spec: &Value) -> Value {
         let report = json!({"type": HISTORY_COMPLETE, "status": "False", "message": "run kubectl annotate it=2026-12-01T10:00:00Z"});
@@ -277,8 +279,8 @@ mod tests {
                     Reason::InstanceFailed,
                 ])
         {
-            let last_resort = find_last_resort(&cluster, reason.as_str(), "shop-0", false).map(|it| it.action);
-            let advice = advise(&cluster, reason.as_str(), "shop-0") + &last_resort.unwrap_or_default();
+            let last_resort = find_last_resort(typed(&cluster), reason.as_str(), "shop-0", false).map(|it| it.action);
+            let advice = advise(typed(&cluster), reason.as_str(), "shop-0") + &last_resort.unwrap_or_default();
             assert!(
                 !speaks_of_store(&advice) && !["NAME", "TIME", "POD"].iter().any(|it| advice.contains(it)),
                 "{advice}"
@@ -289,7 +291,7 @@ mod tests {
     #[test]
     fn the_wal_is_reset_only_if_there_is_no_backup() {
         let resets = |spec| {
-            find_last_resort(&build_cluster(&spec), "WalDestroyed", "shop-0", true)
+            find_last_resort(typed(&build_cluster(&spec)), "WalDestroyed", "shop-0", true)
                 .unwrap()
                 .action
                 .contains("pg_resetwal")
@@ -299,7 +301,10 @@ mod tests {
 
     #[test]
     fn the_advice_for_a_dead_node_names_it() {
-        assert!(advise(&build_cluster(&json!({})), "NodeDown", "shop-0: its node").contains("kubectl taint node kn1 "));
+        assert!(
+            advise(typed(&build_cluster(&json!({}))), "NodeDown", "shop-0: its node")
+                .contains("kubectl taint node kn1 ")
+        );
     }
 
     #[test]
@@ -310,7 +315,7 @@ mod tests {
         for (conditions, command) in [(json!([]), "logs shop-1 "), (json!([blame]), "logs shop-2 ")] {
             let cluster =
                 json!({"metadata": {"name": "shop"}, "status": {"members": members, "conditions": conditions}});
-            let advice = advise(&cluster, "CommitsWait", "commits wait");
+            let advice = advise(typed(&cluster), "CommitsWait", "commits wait");
             assert!(advice.contains(command), "{advice}");
         }
     }

@@ -1,10 +1,9 @@
 //! What has to be repaired before a cluster can take writes. The outage and the instances' errors are only its consequences.
 
-use pgherd_crds::Reason;
-use serde_json::Value;
+use pgherd_crds::{Reason, v1alpha1::postgres_cluster::MemberStatus};
 
 use super::Trouble;
-use crate::json::Fields;
+use crate::objects::{Cluster, Text};
 
 const CAUSES: &[Reason] = &[
     Reason::DataLost,
@@ -45,9 +44,9 @@ pub(super) fn is_cause(trouble: &Trouble) -> bool {
 }
 
 /// The causes that only the entries of the instances show, because during an outage `Ready` has the outage as its reason.
-pub(super) fn find_in_members(cluster: &Value) -> impl Iterator<Item = Trouble> {
-    let describe = |member: &Value| {
-        Trouble::new(member.text("phase"), &format!("{}: {}", member.text("pod"), member.text("message")), None)
+pub(super) fn find_in_members(cluster: &Cluster) -> impl Iterator<Item = Trouble> {
+    let describe = |member: &MemberStatus| {
+        Trouble::new(member.phase.as_str(), &format!("{}: {}", member.pod, member.message.text()), None)
     };
-    cluster.items("status.members").iter().map(describe).filter(is_cause)
+    cluster.status.members.iter().map(describe).filter(is_cause)
 }

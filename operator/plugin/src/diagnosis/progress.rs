@@ -1,11 +1,17 @@
 //! Whether the work behind a trouble still advances. Only then does the cluster "go on by itself". Pure.
 
 use jiff::Zoned;
-use pgherd_crds::{Reason, reasons::Urgency};
-use serde_json::Value;
+use pgherd_crds::{
+    Reason,
+    reasons::Urgency,
+    v1alpha1::postgres_cluster::{MemberPhase::Known, MemberStatus},
+};
 
 use super::Trouble;
-use crate::{json::Fields, time::age};
+use crate::{
+    objects::{Cluster, Text},
+    time::age,
+};
 
 /// Work that has not advanced for so many seconds needs a person.
 const STANDSTILL: i64 = 180;
@@ -22,7 +28,7 @@ enum Pace {
 }
 
 /// Judges a trouble by the progress of the instances where that is known, and otherwise by `time_limit` in seconds.
-pub(super) fn escalate(mut trouble: Trouble, cluster: &Value, time_limit: i64, now: &Zoned) -> Trouble {
+pub(super) fn escalate(mut trouble: Trouble, cluster: &Cluster, time_limit: i64, now: &Zoned) -> Trouble {
     let is_about_data = matches!(Reason::parse(&trouble.reason), Some(Reason::NotStreaming));
     match find_pace(cluster, now) {
         Pace::Advances if is_about_data => {
@@ -34,19 +40,19 @@ pub(super) fn escalate(mut trouble: Trouble, cluster: &Value, time_limit: i64, n
     }
 }
 
-fn find_pace(cluster: &Value, now: &Zoned) -> Pace {
-    let paces: Vec<Pace> = cluster.items("status.members").iter().filter_map(|member| judge(member, now)).collect();
+fn find_pace(cluster: &Cluster, now: &Zoned) -> Pace {
+    let paces: Vec<Pace> = cluster.status.members.iter().filter_map(|member| judge(member, now)).collect();
     [Pace::Stands, Pace::Unknown, Pace::Advances].into_iter().find(|pace| paces.contains(pace)).unwrap_or(Pace::Unknown)
 }
 
 /// None for an instance that serves. The operator renews `progress.at` only when the progress has changed.
-fn judge(member: &Value, now: &Zoned) -> Option<Pace> {
-    if let Some(at) = member.time("progress.at") {
+fn judge(member: &MemberStatus, now: &Zoned) -> Option<Pace> {
+    if let Some(at) = member.progress.as_ref().and_then(|progress| progress.at.time()) {
         return Some(if age(at, now) < STANDSTILL { Pace::Advances } else { Pace::Stands });
     }
-    match Reason::parse(member.text("phase")) {
-        Some(Reason::Primary | Reason::Replica) => None,
-        Some(Reason::Waiting | Reason::Stopped | Reason::Sealed) => Some(Pace::Stands),
+    match member.phase {
+        Known(Reason::Primary | Reason::Replica) => None,
+        Known(Reason::Waiting | Reason::Stopped | Reason::Sealed) => Some(Pace::Stands),
         _ => Some(Pace::Unknown),
     }
 }

@@ -2,20 +2,23 @@
 
 use pgherd_crds::{
     Reason,
-    v1alpha1::conditions::{LOCKS_GRANTED, WAITS},
+    v1alpha1::{
+        conditions::{LOCKS_GRANTED, WAITS},
+        postgres_cluster::{LockHolder, MemberStatus},
+        shared::Condition,
+    },
 };
-use serde_json::Value;
 
-use crate::json::Fields;
+use crate::objects::{Cluster, Text};
 
 /// The conditions that say so. A cause comes before its effects.
-pub(crate) fn find_waits(cluster: &Value) -> impl Iterator<Item = &Value> {
+pub(crate) fn find_waits(cluster: &Cluster) -> impl Iterator<Item = &Condition> {
     WAITS.into_iter().filter_map(|type_| cluster.condition(type_, "False"))
 }
 
 /// The sentence that takes the place of "All is well".
-pub(crate) fn describe_waits(cluster: &Value) -> Option<&'static str> {
-    Some(match Reason::parse(find_waits(cluster).next()?.text("reason")) {
+pub(crate) fn describe_waits(cluster: &Cluster) -> Option<&'static str> {
+    Some(match Reason::parse(&find_waits(cluster).next()?.reason) {
         Some(Reason::SessionsBlocked) => "Sessions wait for a lock.",
         Some(Reason::CpuThrottled) => "Its CPU is throttled.",
         Some(Reason::PoolFull) => "Clients wait for a full pool.",
@@ -24,18 +27,18 @@ pub(crate) fn describe_waits(cluster: &Value) -> Option<&'static str> {
 }
 
 /// None where the word's usual advice fits.
-pub(super) fn advise(cluster: &Value, word: &str) -> Option<String> {
+pub(super) fn advise(cluster: &Cluster, word: &str) -> Option<String> {
     let name = cluster.name();
     match Reason::parse(word)? {
         Reason::PoolFull if cluster.condition(LOCKS_GRANTED, "False").is_some() => Some(format!(
             "end the wait for the lock first, because blocked sessions fill a pool of any size: `kubectl pgherd top {name}`"
         )),
         Reason::SessionsBlocked => {
-            let command = |member: &Value| {
-                let statement = render_termination(member.at("lockHolder"))?;
-                Some(format!("`kubectl pgherd psql {name} {} -- -c \"{statement}\"`", member.text("pod")))
+            let command = |member: &MemberStatus| {
+                let statement = render_termination(member.lock_holder.as_ref()?)?;
+                Some(format!("`kubectl pgherd psql {name} {} -- -c \"{statement}\"`", member.pod))
             };
-            let commands = Vec::from_iter(cluster.items("status.members").iter().filter_map(command));
+            let commands = Vec::from_iter(cluster.status.members.iter().filter_map(command));
             let end = Some(commands.join("; and ")).filter(|commands| !commands.is_empty())?;
             Some(format!(
                 "see what that session does: `kubectl pgherd top {name}`; if its transaction may be rolled back, end it: {end}"
@@ -46,9 +49,9 @@ pub(super) fn advise(cluster: &Value, word: &str) -> Option<String> {
 }
 
 /// The statement does nothing once that transaction has ended, even if the process ID or the connection is in use again.
-fn render_termination(holder: &Value) -> Option<String> {
-    let (pid, started) = (holder.number("pid")?, holder.time("backendStart")?);
-    let transaction = holder.time("transactionStart").map_or("IS NULL".to_owned(), |at| format!("= '{at}'"));
+fn render_termination(holder: &LockHolder) -> Option<String> {
+    let (pid, started) = (Some(holder.pid).filter(|pid| *pid != 0)?, holder.backend_start.time()?);
+    let transaction = holder.transaction_start.time().map_or("IS NULL".to_owned(), |at| format!("= '{at}'"));
     Some(format!(
         "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = {pid} AND backend_start = '{started}' AND xact_start {transaction}"
     ))
@@ -60,6 +63,7 @@ mod tests {
 
     use crate::{
         diagnosis::Diagnosis,
+        objects::tests::typed,
         screens::{
             self, Style,
             tests::{cluster, now, set},
@@ -75,7 +79,7 @@ mod tests {
             9,
             "lock",
         );
-        let explain = |cluster: &_| screens::explain(&Diagnosis::new(cluster, false, &now()), &style).join("\n");
+        let explain = |cluster: &_| screens::explain(&Diagnosis::new(typed(cluster), false, &now()), &style).join("\n");
         assert!(!explain(&cluster).contains("pg_terminate_backend"), "the root may be a prepared transaction");
         let [started, began] = ["2026-12-18T01:00:00.123456Z", "2026-12-18T01:50:00.5Z"];
         cluster["status"]["members"][0]["lockHolder"] =
@@ -86,7 +90,7 @@ mod tests {
         );
         assert!(text.contains(&command) && text.contains("end the wait for the lock first"), "{text}");
         assert!(text.find("SessionsBlocked") < text.find("PoolFull"), "{text}");
-        let diagnosis = Diagnosis::new(&cluster, false, &now());
+        let diagnosis = Diagnosis::new(typed(&cluster), false, &now());
         assert!(screens::status(&diagnosis, &style)[0].ends_with("Sessions wait for a lock."));
         assert_eq!(diagnosis.exit_code(), 0);
     }

@@ -3,14 +3,13 @@
 use pgherd_crds::{Reason, v1alpha1::conditions::PRIMARY_AVAILABLE};
 
 use super::{
-    failovers,
+    describe, failovers,
     layout::{clean, wrap},
     status::draw_verdict,
     style::{Style, mark},
 };
 use crate::{
     diagnosis::{Diagnosis, Loss, State},
-    json::Fields,
     time,
 };
 
@@ -18,12 +17,12 @@ pub(crate) fn explain(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
     let cluster = diagnosis.cluster;
     let mut lines = Vec::new();
     if let Some(stopped) = cluster.condition(PRIMARY_AVAILABLE, "False").filter(|_| diagnosis.state == State::Stopped) {
-        lines.extend(wrap(stopped.text("message"), "", "", style.width));
+        lines.extend(wrap(&stopped.message, "", "", style.width));
     }
     for trouble in &diagnosis.troubles {
         let title = format!("{} {}{}", mark(trouble), trouble.reason, time::since(trouble.since, &style.now));
         lines.push(style.paint_trouble(&clean(&title), trouble));
-        lines.extend(draw_message(&style.message(cluster, trouble), style));
+        lines.extend(draw_message(&describe(cluster, trouble, style), style));
         if trouble.reason == Reason::FailoverBlocked || trouble.reason == Reason::FailingOver {
             lines.extend(failovers::draw_election(cluster, style));
         }

@@ -1,27 +1,22 @@
 //! The lines of `status` about a move by streaming.
 
-use pgherd_crds::v1alpha1::postgres_cluster::{
-    ClientLockout, FormerServerState, FormerServerStatus, OutsideReplicaState, OutsideReplicaStatus, WayBackStatus,
-};
-use serde::Deserialize;
-use serde_json::Value;
+use pgherd_crds::v1alpha1::postgres_cluster::{FormerServerState, OutsideReplicaState};
 
 use super::layout::size;
-use crate::json::Fields;
+use crate::objects::Cluster;
 
 /// A lockout that is certain is shown as a trouble instead.
-pub(super) fn describe_clients(cluster: &Value) -> Option<String> {
-    let mut all = cluster.items("status.standby.lockouts").iter().filter_map(|it| ClientLockout::deserialize(it).ok());
-    all.find(|lockout| !lockout.is_certain()).map(|lockout| lockout.message)
+pub(super) fn describe_clients(cluster: &Cluster) -> Option<String> {
+    cluster.standby().lockouts.iter().find(|lockout| !lockout.is_certain()).map(|lockout| lockout.message.clone())
 }
 
-pub(super) fn describe_way_back(cluster: &Value) -> Option<String> {
-    let way = WayBackStatus::deserialize(cluster.at("status.standby.wayBack")).ok()?;
+pub(super) fn describe_way_back(cluster: &Cluster) -> Option<String> {
+    let way = cluster.standby().way_back.as_ref()?;
     Some(if way.ready { "ready".to_owned() } else { format!("not ready: {}", way.obstacles.join(". Also, ")) })
 }
 
-pub(super) fn describe_former_server(cluster: &Value) -> Option<String> {
-    let former = FormerServerStatus::deserialize(cluster.at("status.standby.formerServer")).ok()?;
+pub(super) fn describe_former_server(cluster: &Cluster) -> Option<String> {
+    let former = cluster.standby().former_server.clone()?;
     let message = former.message.unwrap_or_default();
     Some(match former.state {
         FormerServerState::TakesWrites => format!("TAKES WRITES: {message}"),
@@ -31,14 +26,14 @@ pub(super) fn describe_former_server(cluster: &Value) -> Option<String> {
     })
 }
 
-pub(super) fn describe_outside_replica(cluster: &Value) -> Option<String> {
-    let replica = OutsideReplicaStatus::deserialize(cluster.at("status.outsideReplica")).ok()?;
+pub(super) fn describe_outside_replica(cluster: &Cluster) -> Option<String> {
+    let replica = cluster.status.outside_replica.clone()?;
     let state = match replica.state {
         OutsideReplicaState::NeverConnected => "has not connected yet",
         OutsideReplicaState::Streaming => "streams",
         OutsideReplicaState::Stalled => "REPLAYS NOTHING",
         OutsideReplicaState::Disconnected => "is not connected",
-        OutsideReplicaState::Other => cluster.text("status.outsideReplica.state"),
+        OutsideReplicaState::Other => &cluster.words.outside_replica.state,
     };
     let at = replica.replay_lsn.map(|lsn| format!(", at {lsn}")).unwrap_or_default();
     let lag = replica.lag_bytes.map(|bytes| format!(", {} behind", size(bytes))).unwrap_or_default();
@@ -47,15 +42,16 @@ pub(super) fn describe_outside_replica(cluster: &Value) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn each_finding_of_a_move_has_a_line_and_other_clusters_have_none() {
         let describe = |status: &Value| {
             let all = [describe_clients, describe_way_back, describe_former_server, describe_outside_replica];
-            Vec::from_iter(all.iter().filter_map(|describe| describe(&json!({"status": status}))))
+            Vec::from_iter(all.iter().filter_map(|describe| describe(typed(&json!({"status": status})))))
         };
         assert_eq!(describe(&json!({"standby": {"phase": "Following"}})), [""; 0]);
         let lockouts = json!([{"cause": "Password", "message": "certain"}, {"cause": "MaybeTls", "message": "maybe"}]);

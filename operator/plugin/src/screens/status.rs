@@ -5,17 +5,16 @@ use pgherd_crds::{
     Reason,
     v1alpha1::conditions::{ARCHIVING, READY_TO_TAKE_OVER},
 };
-use serde_json::Value;
 
 use super::{
-    failovers,
+    describe, failovers,
     layout::{abridge, size, wrap},
     members, moving_in,
     style::{Style, mark},
 };
 use crate::{
     diagnosis::{Diagnosis, Doubt, State, describe_missing_backups, describe_waits, is_standby},
-    json::Fields,
+    objects::{Cluster, Text},
     time,
 };
 
@@ -27,7 +26,7 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
     // The lines of the instances already say which one does not stream.
     let shown = troubles.iter().filter(|trouble| trouble.needs_you() || trouble.reason != Reason::NotStreaming);
     for trouble in shown.take(MAX_TROUBLES) {
-        let text = format!("{} {}: {}", mark(trouble), trouble.reason, style.message(cluster, trouble));
+        let text = format!("{} {}: {}", mark(trouble), trouble.reason, describe(cluster, trouble, style));
         lines.extend(abridge(&text, style.width).iter().map(|line| style.paint_trouble(line, trouble)));
     }
     lines.extend(members::draw(cluster, style.width));
@@ -35,7 +34,7 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
         ("PostgreSQL", describe_server(cluster)),
         ("last backup", describe_last_backup(cluster, &style.now)),
         ("reached", describe_progress(cluster, &style.now).filter(|_| is_standby(cluster))),
-        ("lag", cluster.number("status.standby.lagBytes").map(|bytes| format!("{} of WAL", size(bytes)))),
+        ("lag", cluster.standby().lag_bytes.map(|bytes| format!("{} of WAL", size(bytes)))),
         ("take-over", describe_readiness(cluster)),
         ("clients", moving_in::describe_clients(cluster)),
         ("old server", moving_in::describe_former_server(cluster)),
@@ -57,7 +56,7 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
 pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
     let since = time::since(diagnosis.since, &style.now);
     let ready =
-        diagnosis.cluster.given("status.readyInstances").map(|ready| format!(", {ready} ready")).unwrap_or_default();
+        diagnosis.cluster.status.ready_instances.given().map(|ready| format!(", {ready} ready")).unwrap_or_default();
     let state = match diagnosis.state {
         State::Stopped if is_retired(diagnosis.cluster) => format!("is retired{since}"),
         State::Standby => format!("is a standby{ready}"),
@@ -92,48 +91,48 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
 }
 
 /// How far a standby is. The time stands still while the source is idle, so an old one is no trouble.
-pub(crate) fn describe_progress(cluster: &Value, now: &Zoned) -> Option<String> {
-    let reached = cluster.time("status.standby.reachedTime")?;
+pub(crate) fn describe_progress(cluster: &Cluster, now: &Zoned) -> Option<String> {
+    let reached = cluster.standby().reached_time.time()?;
     Some(format!("all commits up to {} ({} ago)", time::second(reached, now), time::span(time::age(reached, now))))
 }
 
 /// An obstacle is shown as a trouble instead.
-fn describe_readiness(cluster: &Value) -> Option<String> {
-    let describe =
-        |status, word| Some(format!("{word}: {}", cluster.condition(READY_TO_TAKE_OVER, status)?.text("message")));
+fn describe_readiness(cluster: &Cluster) -> Option<String> {
+    let describe = |status, word| Some(format!("{word}: {}", cluster.condition(READY_TO_TAKE_OVER, status)?.message));
     describe("True", "ready").or_else(|| describe("Unknown", "not yet"))
 }
 
-fn describe_server(cluster: &Value) -> Option<String> {
-    let mode = cluster.given("status.synchronous.mode").or(cluster.given("status.effective.synchronousMode"));
+fn describe_server(cluster: &Cluster) -> Option<String> {
+    let mode = cluster.words.synchronous.mode.given().or(cluster.words.effective.synchronous_mode.given());
     let mode = mode.map(|mode| format!(", synchronous mode {mode}")).unwrap_or_default();
-    Some(format!("{}{mode}", cluster.given("status.version")?))
+    Some(format!("{}{mode}", cluster.status.version.given()?))
 }
 
-fn describe_last_backup(cluster: &Value, now: &Zoned) -> Option<String> {
-    let age = time::span(time::age(cluster.time("status.lastBackup.completedAt")?, now));
-    Some(format!("{}, {age} ago", cluster.text("status.lastBackup.name")))
+fn describe_last_backup(cluster: &Cluster, now: &Zoned) -> Option<String> {
+    let last = cluster.status.last_backup.as_ref()?;
+    let age = time::span(time::age(last.completed_at.time()?, now));
+    Some(format!("{}, {age} ago", last.name))
 }
 
-fn is_retired(cluster: &Value) -> bool {
-    cluster.at("spec.retired") == true
+fn is_retired(cluster: &Cluster) -> bool {
+    cluster.spec.retired == Some(true)
 }
 
-fn describe_window(cluster: &Value, style: &Style) -> Option<String> {
-    let window = cluster.at("status.backup");
-    let Some(earliest) = window.time("earliestTime") else {
-        return (window["backups"] == 0).then(|| "NOTHING".to_owned());
+fn describe_window(cluster: &Cluster, style: &Style) -> Option<String> {
+    let window = cluster.status.backup.as_ref()?;
+    let Some(earliest) = window.earliest_time.time() else {
+        return (window.backups == Some(0)).then(|| "NOTHING".to_owned());
     };
-    let latest = window.time("latestTime").unwrap_or(earliest).max(earliest);
+    let latest = window.latest_time.time().unwrap_or(earliest).max(earliest);
     let mut parts = vec![time::window(earliest, latest, &style.now)];
     parts.extend(cluster.condition(ARCHIVING, "False").map(|_| "NOTHING SINCE".to_owned()));
-    parts.extend(window.number("gapCount").filter(|gaps| *gaps > 0).map(|gaps| format!("{gaps} WAL file(s) missing")));
+    parts.extend(window.gap_count.filter(|gaps| *gaps > 0).map(|gaps| format!("{gaps} WAL file(s) missing")));
     Some(parts.join(", "))
 }
 
-fn describe_mirror(cluster: &Value, style: &Style) -> Option<String> {
-    let mirror = Some(cluster.at("status.backup.mirror")).filter(|mirror| !mirror.is_null())?;
-    let window = mirror.time("earliestTime").zip(mirror.time("latestTime"));
+fn describe_mirror(cluster: &Cluster, style: &Style) -> Option<String> {
+    let mirror = cluster.status.backup.as_ref()?.mirror.as_ref()?;
+    let window = mirror.earliest_time.time().zip(mirror.latest_time.time());
     Some(window.map_or("nothing yet".to_owned(), |(earliest, latest)| time::window(earliest, latest, &style.now)))
 }
 
@@ -147,9 +146,8 @@ fn find_next(diagnosis: &Diagnosis<'_>) -> Option<String> {
     }
     if is_retired(diagnosis.cluster) {
         let show_token = format!("kubectl get pgc {name} -o jsonpath={{.status.handover}}");
-        return diagnosis.cluster.given("status.handover").map(|_| show_token);
+        return diagnosis.cluster.status.handover.given().map(|_| show_token);
     }
-    let instances =
-        diagnosis.cluster.number("status.hibernatedInstances").map_or("N".to_owned(), |count| count.to_string());
+    let instances = diagnosis.cluster.status.hibernated_instances.map_or("N".to_owned(), |count| count.to_string());
     (diagnosis.state == State::Stopped).then(|| format!("kubectl scale pgc {name} --replicas={instances}"))
 }

@@ -7,6 +7,7 @@ use jiff::{SignedDuration, Zoned};
 use pgherd_crds::Reason;
 
 use super::*;
+use crate::{json::Fields, objects::tests::typed};
 
 pub(crate) fn now() -> Zoned {
     "2026-12-18T03:00[Europe/Berlin]".parse().unwrap()
@@ -14,7 +15,7 @@ pub(crate) fn now() -> Zoned {
 
 /// Two healthy instances in mode `Required`, after a switchover.
 pub(crate) fn cluster() -> Value {
-    serde_saphyr::from_str(include_str!("../../fixtures/f72f63d.yaml")).unwrap()
+    serde_saphyr::from_str(include_str!("../../fixtures/cluster.yaml")).unwrap()
 }
 
 /// A healthy standby of the database 7, whose archive is under `b/south`.
@@ -37,6 +38,13 @@ pub(crate) fn with(mut cluster: Value, fields: Value) -> Value {
 pub(crate) fn set(mut cluster: Value, condition: &str, age: i64, message: &str) -> Value {
     let words: Vec<&str> = condition.split(['=', ' ']).collect();
     let since = (now().timestamp() - SignedDuration::from_secs(age)).to_string();
+    if words[1] == "False"
+        && ["Archiving", "BackupHealthy", "ChangesProceed", "InstancesCurrent", "Standby"].contains(&words[0])
+    {
+        // The operator repeats the reasons of these conditions.
+        let shown = cluster.given("status.attention").into_iter().chain([words[2]]);
+        cluster["status"]["attention"] = json!(Vec::from_iter(shown).join(","));
+    }
     let all = cluster["status"]["conditions"].as_array_mut().unwrap();
     all.retain(|known| known["type"] != words[0]);
     all.push(json!({
@@ -50,7 +58,7 @@ fn style(width: Option<usize>) -> Style {
 }
 
 fn diagnose(cluster: &Value) -> Diagnosis<'_> {
-    Diagnosis::new(cluster, false, &now())
+    Diagnosis::new(typed(cluster), false, &now())
 }
 
 fn draw(screen: fn(&Diagnosis<'_>, &Style) -> Vec<String>, cluster: &Value) -> Vec<String> {
@@ -70,7 +78,7 @@ fn outage(reason: &str, age: i64) -> Value {
 }
 
 #[test]
-fn objects_of_older_operators_are_understood() {
+fn a_healthy_cluster_fits_six_lines() {
     let expected = [
         "old takes writes, 2/2 ready. All is well.",
         "  old-0  primary  kn3",
@@ -81,10 +89,6 @@ fn objects_of_older_operators_are_understood() {
     ];
     assert_eq!(draw(status, &cluster()), expected);
     assert_eq!(draw(explain, &cluster()), ["02:44:28 old-1 to old-0: switchover requested"]);
-    let later = serde_saphyr::from_str(include_str!("../../fixtures/e431a5d.yaml")).unwrap();
-    assert_eq!(draw(status, &later)[..2], [expected[0], "  old-0  replica  kn2"]);
-    let alone = with(cluster(), json!({"readyInstances": "1/2"}));
-    assert!(draw(status, &alone)[0].starts_with("old HOLDS UP COMMITS, 1/2 ready."));
 }
 
 #[test]
@@ -125,6 +129,40 @@ fn unknown_words_and_shapes_are_no_error() {
     assert_eq!(judge(&set(cluster(), "Degraded=False NotDegraded", 1, "")), "0");
     let odd = json!({"metadata": {"name": "x"}, "spec": {"instances": 1}, "status": {"conditions": 3, "backup": []}});
     assert_eq!(draw(status, &odd).last().unwrap(), "  x-0  no pod");
+}
+
+#[test]
+fn the_words_and_fields_of_a_newer_operator_are_shown() {
+    let (synchronous, outside) = (json!({"mode": "Quorum", "zones": 2}), json!({"state": "Rewinding"}));
+    let mut newer = with(cluster(), json!({"synchronous": synchronous, "outsideReplica": outside}));
+    newer["status"]["members"][1] = json!({"pod": "old-1", "phase": "Thawing", "zone": "east"});
+    let screen = draw(status, &newer).join("\n");
+    for words in ["All is well.", "synchronous mode Quorum", "the outside replica Rewinding", "old-1  Thawing"] {
+        assert!(screen.contains(words), "{screen}");
+    }
+    let json = summary(&diagnose(&newer), &style(None));
+    assert_eq!((&json["synchronous"], &json["instances"]), (&synchronous, &newer["status"]["members"]));
+}
+
+#[test]
+fn the_exit_code_is_3_exactly_if_the_alert_fires() {
+    for place in [
+        "Ready=False",
+        "ReplicasReady=False",
+        "Stalled=True",
+        "RecoverySkipped=True",
+        "Archiving=False",
+        "BackupHealthy=False",
+    ] {
+        for word in Reason::ALL.iter().map(|reason| reason.as_str()).chain(["Novel"]) {
+            for system_id in [json!("7"), Value::Null] {
+                let cluster = with(set(cluster(), &format!("{place} {word}"), 5, ""), json!({"systemId": system_id}));
+                let diagnosis = diagnose(&cluster);
+                let fires = !diagnosis.cluster.status.list_needs(now().timestamp()).is_empty();
+                assert_eq!(diagnosis.exit_code() == 3, fires, "{place} {word}");
+            }
+        }
+    }
 }
 
 #[test]

@@ -1,13 +1,12 @@
 //! Asks the operator by an annotation, and tells its answer from earlier ones without comparing clocks.
 
-use kube::api::ListParams;
-use serde_json::Value;
+use pgherd_crds::v1alpha1::postgres_cluster::{RequestPhase, RequestStatus};
 
 use crate::{
-    api::{CLUSTERS, EVENTS},
+    api::CLUSTERS,
     cli::Change,
     error::{Error, Result},
-    json::Fields,
+    objects::Cluster,
     request::Request,
     session::Session,
     terminal,
@@ -17,8 +16,6 @@ use crate::{
 pub(super) struct Annotation {
     pub key: &'static str,
     pub value: String,
-    /// The reason of the Event by which an older operator refuses it.
-    pub refusal: &'static str,
     /// What the user agrees to.
     pub effect: String,
     pub loses_data: bool,
@@ -30,8 +27,8 @@ impl Annotation {
         &self,
         session: &Session,
         change: &Change,
-        seen: &Value,
-        mut judge: impl FnMut(&Value, &Value) -> Result<Step>,
+        seen: &Cluster,
+        mut judge: impl FnMut(&Cluster, &Cluster) -> Result<Step>,
     ) -> Result<i32> {
         let request = Request::Annotation { key: self.key, value: self.value.clone() };
         request.check(seen)?;
@@ -43,25 +40,18 @@ impl Annotation {
             true => terminal::confirm_loss(change, &self.effect).await?,
             false => terminal::confirm(change, &self.effect).await?,
         }
-        let earlier = self.list_refusals(session, seen).await?;
+        let earlier = Vec::from_iter(self.list_refusals(seen));
         let before = session.submit(seen, &request).await?;
-        let look = async |cluster: &Value| {
-            let refusals = self.list_refusals(session, cluster).await?;
-            match refusals.iter().find(|refusal| !earlier.contains(refusal)) {
-                Some(refusal) => Err(Error::Refused(refusal.text("message").to_owned())),
+        let look =
+            async |cluster: &Cluster| match self.list_refusals(cluster).find(|refusal| !earlier.contains(refusal)) {
+                Some(refusal) => Err(Error::Refused(refusal.message.clone())),
                 None => judge(&before, cluster),
-            }
-        };
+            };
         session.finish(&wait::follow(session, CLUSTERS, seen.name(), look).await?)
     }
 
-    async fn list_refusals(&self, session: &Session, cluster: &Value) -> Result<Vec<Value>> {
-        if !cluster.at("status.operator").is_null() {
-            let is_ours = |answer: &&Value| answer["annotation"] == self.key && answer["value"] == self.value;
-            let answers = cluster.items("status.requests").iter().filter(is_ours);
-            return Ok(answers.filter(|answer| answer["phase"] == "Refused").cloned().collect());
-        }
-        let fields = format!("involvedObject.uid={},reason={}", cluster.text("metadata.uid"), self.refusal);
-        session.api.list(EVENTS, &ListParams::default().fields(&fields)).await
+    fn list_refusals<'a>(&self, cluster: &'a Cluster) -> impl Iterator<Item = &'a RequestStatus> {
+        let is_ours = |answer: &&RequestStatus| answer.annotation == self.key && answer.value == self.value;
+        cluster.status.requests.iter().filter(is_ours).filter(|answer| answer.phase == RequestPhase::Refused)
     }
 }

@@ -1,7 +1,10 @@
 //! `backup`: makes a Backup and waits until it is restorable. It harms nothing, so it asks nothing.
 
-use pgherd_crds::v1alpha1::conditions::READY;
-use serde_json::{Value, json};
+use pgherd_crds::v1alpha1::{
+    backup::{BackupKind, BackupMethod, BackupPhase},
+    conditions::READY,
+};
+use serde_json::json;
 
 use super::require_store;
 use crate::{
@@ -9,18 +12,19 @@ use crate::{
     cli::Change,
     error::{DONE, Error, Result},
     json::Fields,
+    objects::{Backup, Cluster, Text},
     progress::Amount,
     session::Session,
     wait::{self, Step},
 };
 
 /// From this size on, PostgreSQL's one WAL sender holds a streamed backup up for minutes (docs/backup.md).
-const LOCAL_PAYS_FROM: u64 = 100_000_000_000;
+const LOCAL_PAYS_FROM: i64 = 100_000_000_000;
 
 pub(crate) async fn run(session: &Session, change: &Change) -> Result<i32> {
     let cluster = session.api.get(CLUSTERS, &change.name).await?;
     require_store(&cluster)?;
-    if cluster.at("spec.instances") == 0 {
+    if cluster.spec.instances == 0 {
         return Err(Error::Refused(format!("{} is stopped. Raise spec.instances first.", change.name)));
     }
     let name = format!("{}-{}", change.name, session.now().strftime("%Y%m%d-%H%M"));
@@ -42,7 +46,7 @@ pub(crate) async fn run(session: &Session, change: &Change) -> Result<i32> {
         outcome => outcome?,
     };
     session.note_begun(backup.name(), &format!("kubectl get pgb {}", backup.name()));
-    let backup = wait::follow(session, BACKUPS, backup.name(), async |backup: &Value| judge(backup)).await?;
+    let backup = wait::follow(session, BACKUPS, backup.name(), async |backup: &Backup| judge(backup)).await?;
     advise_method(&backup, &cluster).map_or(Ok(()), |hint| session.say(hint))?;
     if session.wants_json {
         session.print_object(&json!({"cluster": change.name, "backup": backup.name()}))
@@ -52,30 +56,37 @@ pub(crate) async fn run(session: &Session, change: &Change) -> Result<i32> {
 }
 
 /// A user who has named a method has made that choice already.
-fn advise_method(backup: &Value, cluster: &Value) -> Option<&'static str> {
-    let status = &backup["status"];
-    let is_large = status.text("kind") == "Full" && status["bytesDone"].as_u64() >= Some(LOCAL_PAYS_FROM);
-    (is_large && status.text("method") == "Stream" && cluster.at("spec.backup.method").is_null()).then_some(
+fn advise_method(backup: &Backup, cluster: &Cluster) -> Option<&'static str> {
+    let status = &backup.status;
+    let is_large = status.kind == Some(BackupKind::Full) && status.bytes_done >= Some(LOCAL_PAYS_FROM);
+    (is_large && status.method == Some(BackupMethod::Stream) && cluster.settings.backup.method.is_none()).then_some(
         "Hint: a backup of this size is faster with spec.backup.method: Local, if the instance has cores to spare.",
     )
 }
 
-fn judge(backup: &Value) -> Result<Step> {
-    let (name, status) = (backup.name(), &backup["status"]);
-    let unready = backup.condition(READY, "False").map(|condition| condition.text("message"));
-    let why = status.given("error").or(status.given("byHandReason")).or(unready).unwrap_or_default();
-    match (status.text("phase"), status["restorable"].as_bool()) {
-        ("", _) => Ok(Step::Unanswered),
-        ("Failed", _) => Err(Error::Failed(format!("{name} failed: {why}"))),
-        ("Completed", Some(true)) => Ok(Step::Done(format!("{name} is restorable"))),
-        ("Completed", Some(false)) => Err(Error::Failed(format!("No cluster can be restored from {name}: {why}"))),
-        ("Running", _) if status.given("error").is_none() => {
-            let left = status.given("eta").filter(|eta| *eta != "unknown").map(|eta| format!("{eta} left"));
-            let parts = [status.given("progress"), status.given("size"), left.as_deref()];
+fn judge(backup: &Backup) -> Result<Step> {
+    let (name, status) = (backup.name(), &backup.status);
+    let unready = status.conditions.iter().find(|it| it.type_ == READY && it.status == "False");
+    let why = status
+        .error
+        .given()
+        .or(status.by_hand_reason.given())
+        .or(unready.map(|it| it.message.as_str()))
+        .unwrap_or_default();
+    match (status.phase, status.restorable) {
+        _ if backup.words.phase.is_empty() => Ok(Step::Unanswered),
+        (Some(BackupPhase::Failed), _) => Err(Error::Failed(format!("{name} failed: {why}"))),
+        (Some(BackupPhase::Completed), Some(true)) => Ok(Step::Done(format!("{name} is restorable"))),
+        (Some(BackupPhase::Completed), Some(false)) => {
+            Err(Error::Failed(format!("No cluster can be restored from {name}: {why}")))
+        }
+        (Some(BackupPhase::Running), _) if status.error.given().is_none() => {
+            let left = status.eta.given().filter(|eta| *eta != "unknown").map(|eta| format!("{eta} left"));
+            let parts = [status.progress.given(), status.size.given(), left.as_deref()];
             let text = parts.into_iter().flatten().collect::<Vec<_>>().join(", ");
-            Ok(match status["bytesDone"].as_u64() {
+            Ok(match status.bytes_done.map(i64::unsigned_abs) {
                 None | Some(0) => Step::Going(String::new()),
-                Some(done) => Step::Copying(text, Amount { done, total: status["bytesTotal"].as_u64() }),
+                Some(done) => Step::Copying(text, Amount { done, total: status.bytes_total.map(i64::unsigned_abs) }),
             })
         }
         _ => Ok(Step::Going(why.to_owned())),
@@ -84,13 +95,16 @@ fn judge(backup: &Value) -> Result<Step> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::Value;
+
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn the_local_method_is_advised_only_for_a_large_stream_that_nobody_has_chosen() {
-        let is_advised = |bytes: u64, method: &str, chosen: Value| {
+        let is_advised = |bytes: i64, method: &str, chosen: Value| {
             let backup = json!({"status": {"kind": "Full", "method": method, "bytesDone": bytes}});
-            advise_method(&backup, &json!({"spec": {"backup": {"method": chosen}}})).is_some()
+            advise_method(typed(&backup), typed(&json!({"spec": {"backup": {"method": chosen}}}))).is_some()
         };
         assert!(is_advised(LOCAL_PAYS_FROM, "Stream", Value::Null));
         assert!(!is_advised(LOCAL_PAYS_FROM - 1, "Stream", Value::Null));
@@ -100,7 +114,7 @@ mod tests {
 
     #[test]
     fn only_a_restorable_backup_is_a_success() {
-        let judge = |status: Value| judge(&json!({"metadata": {"name": "b"}, "status": status})).ok();
+        let judge = |status: Value| judge(typed(&json!({"metadata": {"name": "b"}, "status": status}))).ok();
         let running = json!({"phase": "Running", "progress": "25%", "size": "66.1 MiB", "eta": "11 s", "bytesDone": 1, "bytesTotal": 4});
         assert_eq!(
             judge(running),
@@ -113,5 +127,10 @@ mod tests {
         );
         assert_eq!(judge(json!({"phase": "Completed", "restorable": false})), None);
         assert_eq!(judge(json!({"phase": "Failed"})), None);
+        assert_eq!(
+            judge(json!({"phase": "Verifying"})),
+            Some(Step::Going(String::new())),
+            "a newer operator has answered"
+        );
     }
 }

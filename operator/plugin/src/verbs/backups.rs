@@ -3,12 +3,13 @@
 use jiff::Zoned;
 use kube::api::ListParams;
 use pgherd_core::postgres::lsn::Lsn;
+use pgherd_crds::v1alpha1::backup::BackupPhase;
 use serde_json::{Value, json};
 
 use crate::{
     api::{BACKUPS, CLUSTERS},
     error::{DONE, Error, Result},
-    json::Fields,
+    objects::{Backup, Cluster, Text},
     screens::layout::{size, table},
     session::Session,
     terminal, time,
@@ -18,13 +19,13 @@ pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
     let backups = list_backups(session, name).await?;
     let cluster = match session.api.get(CLUSTERS, name).await {
         // Backups outlive their cluster.
-        Err(Error::NotFound(_)) if !backups.is_empty() => Value::Null,
+        Err(Error::NotFound(_)) if !backups.is_empty() => Cluster::read(Value::Null)?,
         outcome => outcome?,
     };
     let replay = measure_replay(&cluster, &backups);
     if session.wants_json {
         let backups: Value =
-            backups.iter().map(|backup| json!({"name": backup.name(), "status": backup["status"]})).collect();
+            backups.iter().map(|backup| json!({"name": backup.name(), "status": backup.json["status"]})).collect();
         return session.print_object(
             &json!({"cluster": name, "backups": backups, "replayBytes": replay.map(|(_, bytes)| bytes)}),
         );
@@ -38,8 +39,9 @@ pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
         terminal::print(&table(&rows, terminal::width()).join("\n"))?;
     }
     let listed =
-        backups.iter().filter(|it| it.at("status.restorable") == true && find_other_place(&cluster, it).is_none());
-    if let Some(stored) = cluster.number("status.backup.backups").filter(|stored| *stored > listed.count() as i64) {
+        backups.iter().filter(|it| it.status.restorable == Some(true) && find_other_place(&cluster, it).is_none());
+    let stored = cluster.status.backup.as_ref().and_then(|window| window.backups);
+    if let Some(stored) = stored.filter(|stored| *stored as usize > listed.count()) {
         session.say(&format!(
             "The object store has {stored} restorable backup(s), including some without a Backup object."
         ))?;
@@ -51,47 +53,48 @@ pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
 }
 
 /// The newest backup of this database that can be restored, and the bytes of WAL from its start to the end of the archive.
-fn measure_replay<'a>(cluster: &Value, backups: &'a [Value]) -> Option<(&'a str, i64)> {
-    let is_usable = |backup: &&Value| {
-        backup.at("status.restorable") == true
-            && backup.at("status.systemId") == cluster.at("status.systemId")
+fn measure_replay<'a>(cluster: &Cluster, backups: &'a [Backup]) -> Option<(&'a str, i64)> {
+    let is_usable = |backup: &&Backup| {
+        backup.status.restorable == Some(true)
+            && backup.status.system_id == cluster.status.system_id
             && find_other_place(cluster, backup).is_none()
     };
-    let newest = backups.iter().filter(is_usable).max_by_key(|backup| backup.time("status.completedAt"))?;
-    let [start, end] = [newest.text("status.startLsn"), cluster.text("status.backup.latestLsn")].map(str::parse::<Lsn>);
+    let newest = backups.iter().filter(is_usable).max_by_key(|backup| backup.status.completed_at.time())?;
+    let [start, end] =
+        [newest.status.start_lsn.text(), cluster.status.backup.as_ref()?.latest_lsn.text()].map(str::parse::<Lsn>);
     Some((newest.name(), end.ok()?.0.checked_sub(start.ok()?.0)?.try_into().ok()?))
 }
 
 /// The oldest comes first.
-pub(super) async fn list_backups(session: &Session, cluster: &str) -> Result<Vec<Value>> {
+pub(super) async fn list_backups(session: &Session, cluster: &str) -> Result<Vec<Backup>> {
     let mut backups = session.api.list(BACKUPS, &ListParams::default()).await?;
-    backups.retain(|backup| backup.text("spec.clusterRef.name") == cluster);
-    backups.sort_by_key(|backup| backup.time("metadata.creationTimestamp"));
+    backups.retain(|backup| backup.spec.cluster_ref.name == cluster);
+    backups.sort_by_key(Backup::created_at);
     Ok(backups)
 }
 
 /// The bucket and the prefix of a backup, if the cluster has other ones now.
-pub(super) fn find_other_place<'a>(cluster: &Value, backup: &'a Value) -> Option<&'a str> {
-    let folder = format!("/{}/{}/", cluster.name(), backup.given("status.systemId")?);
-    let (place, _) = backup.text("status.destination").rsplit_once(&folder)?;
-    let prefix = cluster.at("status.effective.objectStorePrefix").as_str()?;
-    let present = format!("{}/{prefix}", cluster.given("spec.backup.objectStore.bucket")?);
+pub(super) fn find_other_place<'a>(cluster: &Cluster, backup: &'a Backup) -> Option<&'a str> {
+    let folder = format!("/{}/{}/", cluster.name(), backup.status.system_id.given()?);
+    let (place, _) = backup.status.destination.text().rsplit_once(&folder)?;
+    let prefix = cluster.store_prefix()?;
+    let present = format!("{}/{prefix}", cluster.store()?.bucket.given()?);
     (place.split_once("://")?.1 != present.trim_end_matches('/')).then_some(place)
 }
 
-fn build_row(cluster: &Value, backup: &Value, now: &Zoned) -> Vec<String> {
-    let status = &backup["status"];
-    let why = status.given("error").or(status.given("byHandReason")).map(|why| format!(": {why}")).unwrap_or_default();
-    let state = match (status.text("phase"), status["restorable"].as_bool(), find_other_place(cluster, backup)) {
-        ("Completed", Some(true), Some(place)) => format!("in the earlier store {place}"),
-        ("Completed", Some(true), None) => "restorable".to_owned(),
-        ("Completed", Some(false), _) => format!("NOT RESTORABLE{why}"),
-        ("Running", ..) => format!("running {}{why}", status.text("progress")),
-        ("", ..) => "pending".to_owned(),
-        (phase, ..) => format!("{}{why}", phase.to_lowercase()),
+fn build_row(cluster: &Cluster, backup: &Backup, now: &Zoned) -> Vec<String> {
+    let status = &backup.status;
+    let why = status.error.given().or(status.by_hand_reason.given()).map(|why| format!(": {why}")).unwrap_or_default();
+    let state = match (status.phase, status.restorable, find_other_place(cluster, backup)) {
+        (Some(BackupPhase::Completed), Some(true), Some(place)) => format!("in the earlier store {place}"),
+        (Some(BackupPhase::Completed), Some(true), None) => "restorable".to_owned(),
+        (Some(BackupPhase::Completed), Some(false), _) => format!("NOT RESTORABLE{why}"),
+        (Some(BackupPhase::Running), ..) => format!("running {}{why}", status.progress.text()),
+        _ if backup.words.phase.is_empty() => "pending".to_owned(),
+        _ => format!("{}{why}", backup.words.phase.to_lowercase()),
     };
-    let completed = status.time("completedAt").map(|at| time::minute(at, now));
-    let cells = [completed, status.given("kind").map(str::to_lowercase), status.number("storedBytes").map(size)];
+    let completed = status.completed_at.time().map(|at| time::minute(at, now));
+    let cells = [completed, backup.words.kind.given().map(str::to_lowercase), status.stored_bytes.map(size)];
     [backup.name().to_owned()]
         .into_iter()
         .chain(cells.map(|cell| cell.unwrap_or_else(|| "-".to_owned())))
@@ -102,6 +105,7 @@ fn build_row(cluster: &Value, backup: &Value, now: &Zoned) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn a_backup_from_before_a_change_of_the_bucket_or_the_prefix_names_its_place() {
@@ -111,7 +115,10 @@ mod tests {
                 json!({"backup": {"objectStore": {"bucket": bucket}}}),
                 json!({"effective": {"objectStorePrefix": prefix}}),
             );
-            find_other_place(&json!({"metadata": {"name": "shop"}, "spec": spec, "status": status}), &backup)
+            find_other_place(
+                typed(&json!({"metadata": {"name": "shop"}, "spec": spec, "status": status})),
+                typed(&backup),
+            )
         };
         assert_eq!(
             [find("first", "web"), find("second", "web"), find("first", "")],
@@ -120,15 +127,23 @@ mod tests {
     }
 
     #[test]
+    fn a_backup_of_a_newer_operator_shows_its_words() {
+        let backup =
+            json!({"metadata": {"name": "b"}, "status": {"phase": "Verifying", "kind": "Snapshot", "storedBytes": 7}});
+        let row = build_row(typed(&Value::Null), typed(&backup), &crate::screens::tests::now());
+        assert_eq!(row, ["b", "-", "snapshot", "7 B", "verifying"]);
+    }
+
+    #[test]
     fn the_replay_begins_at_the_newest_backup_that_can_be_restored() {
         let backups = [(1, true), (2, true), (3, false)].map(|(day, restorable)| {
             let status = json!({"restorable": restorable, "startLsn": format!("{day}/0"), "completedAt": format!("2027-01-0{day}T00:00:00Z")});
-            json!({"metadata": {"name": format!("b{day}")}, "status": status})
+            Backup::read(json!({"metadata": {"name": format!("b{day}")}, "status": status})).unwrap()
         });
         assert_eq!(
-            measure_replay(&json!({"status": {"backup": {"latestLsn": "4/0"}}}), &backups),
+            measure_replay(typed(&json!({"status": {"backup": {"latestLsn": "4/0"}}})), &backups),
             Some(("b2", 8 << 30))
         );
-        assert_eq!(measure_replay(&Value::Null, &backups), None);
+        assert_eq!(measure_replay(typed(&Value::Null), &backups), None);
     }
 }

@@ -25,16 +25,17 @@ use crate::{
     cli::Check,
     error::{Error, Result},
     json::Fields,
+    objects::{Cluster, Text},
     session::Session,
     terminal, wait,
 };
 
 pub(crate) async fn run(session: &Session, call: &Check) -> Result<i32> {
     let manifest = Manifest::read(call, session.connection.namespace.as_deref(), &session.api.namespace)?;
-    let named = call.name.as_deref().map(|name| (session.api.namespace.as_str(), name));
+    let named = call.name.as_deref().map(|name| (session.api.namespace.clone(), name.to_owned()));
     let mut reports = Vec::new();
     for subject in named.into_iter().chain(manifest.list_subjects()) {
-        reports.push(wait::limit(session, check(session, call, &manifest, subject)).await?);
+        reports.push(wait::limit(session, check(session, call, &manifest, &subject)).await?);
     }
     let code = report::decide_exit_code(&reports);
     terminal::print(&match session.wants_json {
@@ -44,25 +45,25 @@ pub(crate) async fn run(session: &Session, call: &Check) -> Result<i32> {
     Ok(code)
 }
 
-async fn check(session: &Session, call: &Check, manifest: &Manifest, subject: Subject<'_>) -> Result<Report> {
-    let api = &session.api.within(subject.0);
-    let mut trials = Trials::new(api, manifest, subject.1);
+async fn check(session: &Session, call: &Check, manifest: &Manifest, subject: &Subject) -> Result<Report> {
+    let api = &session.api.within(&subject.0);
+    let mut trials = Trials::new(api, manifest, &subject.1);
     let accepted = own_objects::try_all(&mut trials, api, manifest, subject).await?;
     let is_cluster = |object: &&Value| object["kind"] == CLUSTER;
     let (cluster, is_accepted) = match (accepted.iter().rfind(is_cluster), manifest.list_own(subject).find(is_cluster))
     {
-        (Some(cluster), _) => (cluster.clone(), true),
-        (None, Some(refused)) => (refused.clone(), false),
-        (None, None) if call.name.is_some() => (api.get(CLUSTERS, subject.1).await?, true),
-        (None, None) => match find_existing(api, subject.1, &accepted, &mut trials.report).await? {
+        (Some(cluster), _) => (Cluster::read(cluster.clone())?, true),
+        (None, Some(refused)) => (Cluster::read(refused.clone())?, false),
+        (None, None) if call.name.is_some() => (api.get(CLUSTERS, &subject.1).await?, true),
+        (None, None) => match find_existing(api, &subject.1, &accepted, &mut trials.report).await? {
             Some(cluster) => (cluster, true),
             None => return Ok(trials.report),
         },
     };
     let mut objects = Vec::new();
     if is_accepted {
-        let question = own_objects::build_question(api, cluster.clone(), accepted, &mut trials.report).await?;
-        if let Some(preview) = operator::ask(session, call, api, question, &mut trials.report).await? {
+        let question = own_objects::build_question(api, cluster.json.clone(), accepted, &mut trials.report).await?;
+        if let Some(preview) = operator::ask(session, call, api, &cluster, question, &mut trials.report).await? {
             objects = preview.items("objects").to_vec();
             trials.try_objects(&cluster, &objects).await?;
             trials.try_changes(preview.items("changes")).await?;
@@ -87,7 +88,7 @@ async fn check(session: &Session, call: &Check, manifest: &Manifest, subject: Su
 }
 
 /// The cluster that the `dependants` name, and that the manifest lacks.
-async fn find_existing(api: &Api, name: &str, dependants: &[Value], report: &mut Report) -> Result<Option<Value>> {
+async fn find_existing(api: &Api, name: &str, dependants: &[Value], report: &mut Report) -> Result<Option<Cluster>> {
     let found = api.get(CLUSTERS, name).await;
     if !matches!(found, Err(Error::NotFound(_))) {
         return report.keep(Topic::Manifest, "The objects that name this cluster", found);
@@ -108,7 +109,7 @@ async fn find_existing(api: &Api, name: &str, dependants: &[Value], report: &mut
 async fn check_platform(
     api: &Api,
     manifest: &Manifest,
-    cluster: &Value,
+    cluster: &Cluster,
     objects: &[Value],
     report: &mut Report,
 ) -> Result<()> {
@@ -125,9 +126,14 @@ async fn check_platform(
 }
 
 /// A dry run accepts a claim whose VolumeAttributesClass does not exist, and the claim then never gets a volume.
-async fn check_attributes_classes(api: &Api, manifest: &Manifest, cluster: &Value, report: &mut Report) -> Result<()> {
-    for field in ["spec.storage.volumeAttributesClassName", "spec.walStorage.volumeAttributesClassName"] {
-        let Some(name) = cluster.given(field) else { continue };
+async fn check_attributes_classes(
+    api: &Api,
+    manifest: &Manifest,
+    cluster: &Cluster,
+    report: &mut Report,
+) -> Result<()> {
+    for (field, storage) in storage::list_storages(cluster) {
+        let Some(name) = storage.volume_attributes_class_name.given() else { continue };
         let classes = match api.list(Kind("storage.k8s.io/v1", "volumeattributesclasses"), &ListParams::default()).await
         {
             // Kubernetes 1.33 has them only in this version, and only if its feature gate is on.
@@ -140,7 +146,12 @@ async fn check_attributes_classes(api: &Api, manifest: &Manifest, cluster: &Valu
         let Some(classes) = report.keep(Topic::Storage, "The VolumeAttributesClasses", classes)? else { continue };
         if classes.iter().chain(manifest.list("VolumeAttributesClass")).all(|class| class.name() != name) {
             let message = format!("The VolumeAttributesClass {name} does not exist.");
-            report.add(Level::Obstacle, Topic::Storage, &message, &format!("Create it, or correct {field}."));
+            report.add(
+                Level::Obstacle,
+                Topic::Storage,
+                &message,
+                &format!("Create it, or correct {field}.volumeAttributesClassName."),
+            );
         }
     }
     Ok(())

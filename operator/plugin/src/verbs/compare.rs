@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use pgherd_core::postgres::comparison::{ComparedTable, ComparisonLine, Verdict};
+use pgherd_crds::v1alpha1::postgres_cluster::MigrationPhase;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
@@ -10,19 +11,15 @@ use crate::{
     api::CLUSTERS,
     error::{DONE, Error, NEEDS_YOU, PARTLY_CHECKED, Result},
     exec::{EXEC, Instance, PROGRAM, Server, describe_failure, failed_to_run},
-    json::Fields,
     session::Session,
     wait,
 };
-
-/// The exit code of a program that does not know the command.
-const WRONG_CALL: i32 = 2;
 
 /// What the primary has found.
 #[derive(Default)]
 struct Findings {
     tables: Vec<ComparedTable>,
-    /// The differences of each database's schema. It is empty if the agent is too old to compare them.
+    /// The differences of each database's schema.
     schemas: BTreeMap<String, Vec<String>>,
     left_behind: Vec<String>,
 }
@@ -30,19 +27,15 @@ struct Findings {
 /// Only with `is_strict` do schemas and databases that stay behind change the exit code.
 pub(crate) async fn run(session: &Session, name: &str, is_strict: bool) -> Result<i32> {
     let cluster = session.api.get(CLUSTERS, name).await?;
-    if !matches!(cluster.text("status.migration.phase"), "Following" | "Leading") {
+    if !matches!(
+        cluster.status.migration.as_ref().map(|it| &it.phase),
+        Some(MigrationPhase::Following | MigrationPhase::Leading)
+    ) {
         return Err(Error::Refused(format!("{name} has no migration in the phase Following or Leading.")));
     }
-    let pod = cluster.given("status.primary").ok_or_else(|| Error::Refused(format!("{name} has no primary.")))?;
+    let pod = cluster.primary().ok_or_else(|| Error::Refused(format!("{name} has no primary.")))?;
     session.api.require("create", EXEC, pod).await?;
-    let ask = async {
-        match follow(Instance { session, pod }, &[PROGRAM, "compare-migration", "--schemas"]).await? {
-            None => follow(Instance { session, pod }, &[PROGRAM, "compare-migration"]).await,
-            found => Ok(found),
-        }
-    };
-    let too_old = || Error::Refused(format!("the instances of {name} run a pgherd before 0.10.0. Restart them first."));
-    let found = wait::limit(session, ask).await?.ok_or_else(too_old)?;
+    let found = wait::limit(session, follow(Instance { session, pod })).await?;
     let (sentence, code) = summarize(&found.tables);
     let (more, strict_code) = summarize_rest(&found);
     if session.wants_json {
@@ -55,9 +48,8 @@ pub(crate) async fn run(session: &Session, name: &str, is_strict: bool) -> Resul
     Ok(if counts_rest { strict_code } else { code })
 }
 
-/// None if the primary's program does not know this command.
-async fn follow(primary: Instance<'_>, command: &[&str]) -> Result<Option<Findings>> {
-    let mut child = primary.start(command, None)?;
+async fn follow(primary: Instance<'_>) -> Result<Findings> {
+    let mut child = primary.start(&[PROGRAM, "compare-migration", "--schemas"], None)?;
     let output = child.stdout.take().ok_or_else(|| failed_to_run(std::io::ErrorKind::BrokenPipe.into()))?;
     let (mut lines, mut found, mut place) = (BufReader::new(output).lines(), Findings::default(), String::new());
     loop {
@@ -92,8 +84,7 @@ async fn follow(primary: Instance<'_>, command: &[&str]) -> Result<Option<Findin
     }
     let output = child.wait_with_output().await.map_err(failed_to_run)?;
     match output.status.code() {
-        Some(DONE) => Ok(Some(found)),
-        Some(WRONG_CALL) => Ok(None),
+        Some(DONE) => Ok(found),
         _ => Err(Error::Failed(format!("The comparison has failed: {}", describe_failure(&output)))),
     }
 }
@@ -124,10 +115,6 @@ fn summarize(tables: &[ComparedTable]) -> (String, i32) {
 
 /// The lines about all except the rows, and their exit code with `--strict`.
 fn summarize_rest(found: &Findings) -> (Vec<String>, i32) {
-    if found.schemas.is_empty() {
-        let why = "The schemas were not compared, because the instances run a pgherd before 0.11.0.";
-        return (vec![why.to_owned()], PARTLY_CHECKED);
-    }
     // The owner of an object chooses its name, which must not control the terminal.
     let clean = |name: &str| name.replace(char::is_control, "?");
     let mut lines = Vec::new();
@@ -150,9 +137,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_schema_that_was_not_compared_never_counts_as_equal() {
+    fn a_database_that_stays_behind_needs_the_user() {
         let mut found = Findings::default();
-        assert_eq!(summarize_rest(&found).1, PARTLY_CHECKED);
+
         found.schemas.insert("shop".to_owned(), Vec::new());
         assert_eq!(summarize_rest(&found), (vec!["The schemas and grants are equal.".to_owned()], DONE));
         found.left_behind.push("postgres".to_owned());

@@ -103,7 +103,7 @@ async fn list_choices(before: &[String], begun: &str) -> Option<Vec<String>> {
 async fn list_operands(verb: &Command, typed: &ArgMatches) -> Option<Vec<String>> {
     let given = typed.subcommand()?.1;
     match verb.get_positionals().map(|operand| operand.get_id().as_str()).find(|id| !given.contains_id(id))? {
-        "name" => list_names(&connect(typed).await?, CLUSTERS).await,
+        "name" => list_names(&connect(typed).await?, CLUSTERS.0).await,
         "pod" => Some(list_pods(&connect(typed).await?.get(CLUSTERS, given.get_one::<String>("name")?).await.ok()?)),
         _ => None,
     }

@@ -8,10 +8,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::{
-    look::list::{UNKNOWN_COMMAND, choose_reader, refuse_old_instances},
-    require_store,
-};
+use super::{look::list::choose_reader, require_store};
 use crate::{
     api::CLUSTERS,
     cli::Dumps,
@@ -29,7 +26,7 @@ pub(crate) async fn run(session: &Session, call: &Dumps) -> Result<i32> {
     require_store(&cluster)?;
     let reader = Instance { session, pod: choose_reader(&cluster, "list-dumps")? };
     session.api.require("create", EXEC, reader.pod).await?;
-    let dumps = observe_dumps(reader, &cluster).await?;
+    let dumps = observe_dumps(reader).await?;
     if call.database.is_none() && !call.roles {
         return print_list(session, cluster.name(), &dumps);
     }
@@ -54,14 +51,13 @@ pub(crate) async fn run(session: &Session, call: &Dumps) -> Result<i32> {
     Ok(DONE)
 }
 
-async fn observe_dumps(reader: Instance<'_>, cluster: &Value) -> Result<Vec<Value>> {
+async fn observe_dumps(reader: Instance<'_>) -> Result<Vec<Value>> {
     let output =
         reader.start(&[PROGRAM, "list-dumps", "--instance"], None)?.wait_with_output().await.map_err(failed_to_run)?;
     let (pod, said) = (reader.pod, describe_failure(&output));
     match output.status.code() {
         Some(DONE) if !output.stderr.is_empty() => terminal::warn(&clean(&said)),
         Some(DONE) => {}
-        Some(UNKNOWN_COMMAND) => return Err(refuse_old_instances(reader.session, cluster, "0.8.0")),
         _ => return Err(Error::Failed(format!("{pod} failed to list the dumps: {said}"))),
     }
     let dumps: serde_json::Result<_> = serde_json::Deserializer::from_slice(&output.stdout).into_iter().collect();

@@ -8,14 +8,15 @@ pub(super) use self::suspension::require_suspended;
 use crate::{
     error::{Error, Result},
     json::Fields,
+    objects::Cluster,
     request::Request,
     session::Session,
     terminal,
 };
 
 /// Prints the patch and fails, if such a tool manages the cluster.
-pub(super) fn refuse_if_managed(session: &Session, cluster: &Value, request: &Request) -> Result<()> {
-    let Some(tool) = find_gitops(cluster) else { return Ok(()) };
+pub(super) fn refuse_if_managed(session: &Session, cluster: &Cluster, request: &Request) -> Result<()> {
+    let Some(tool) = find_gitops(&cluster.json) else { return Ok(()) };
     session.print_object(&request.build_patch(cluster))?;
     let name = cluster.name();
     Err(Error::Refused(format!("{tool} manages {name}, and could undo the change. Commit this patch instead.")))
@@ -36,9 +37,9 @@ pub(super) fn print_for_git(session: &Session, object: &Value, change: &Value) -
     terminal::print(&text)
 }
 
-pub(super) fn find_gitops(cluster: &Value) -> Option<&'static str> {
-    let keys = ["metadata.labels", "metadata.annotations"].into_iter().filter_map(|path| cluster.at(path).as_object());
-    let managers = cluster.items("metadata.managedFields").iter().map(|entry| entry.text("manager"));
+pub(super) fn find_gitops(object: &Value) -> Option<&'static str> {
+    let keys = ["metadata.labels", "metadata.annotations"].into_iter().filter_map(|path| object.at(path).as_object());
+    let managers = object.items("metadata.managedFields").iter().map(|entry| entry.text("manager"));
     keys.flatten().map(|(key, _)| key.as_str()).chain(managers).find_map(|mark| match mark {
         "argocd.argoproj.io/tracking-id" | "argocd.argoproj.io/instance" | "argocd-controller" => Some("Argo CD"),
         "kustomize.toolkit.fluxcd.io/name" | "helm.toolkit.fluxcd.io/name" => Some("Flux"),

@@ -9,6 +9,7 @@ use crate::{
     api::CLUSTERS,
     error::{DONE, Result},
     json::Fields,
+    objects::{Cluster, Text},
     screens::{failovers, layout::table},
     session::Session,
     terminal, time,
@@ -42,34 +43,37 @@ pub(crate) async fn run(session: &Session, name: &str) -> Result<i32> {
 }
 
 /// The newest comes first. An annotation that somebody has damaged counts as none.
-pub(super) fn list_undos(cluster: &Value) -> Vec<Value> {
-    let text = cluster.at("metadata.annotations")[keys::UNDOS].as_str();
+pub(super) fn list_undos(cluster: &Cluster) -> Vec<Value> {
+    let text = cluster.annotation(keys::UNDOS);
     text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
 /// The oldest comes first.
-fn list_entries(cluster: &Value) -> Vec<Entry> {
-    let of_failover = |details: &Value| {
-        let kind = if failovers::is_planned(cluster, details) { "switchover" } else { "failover" };
-        Some(Entry { at: details.time("at")?, kind, message: failovers::describe(details), details: details.clone() })
+fn list_entries(cluster: &Cluster) -> Vec<Entry> {
+    let of_failover = |failover: failovers::Failover<'_>| {
+        let kind = if failover.is_planned { "switchover" } else { "failover" };
+        let (message, details) = (failovers::describe(&failover), failover.json.clone());
+        Some(Entry { at: failover.record.at.time()?, kind, message, details })
     };
     let mut entries: Vec<Entry> = failovers::list_all(cluster).filter_map(of_failover).collect();
-    for (kind, path) in
-        [("restore", "status.earlierRestore"), ("restore", "status.restore"), ("upgrade", "status.upgrade")]
+    let (status, records) = (&cluster.status, &cluster.records);
+    for (restore, details) in [(&status.earlier_restore, &records.earlier_restore), (&status.restore, &records.restore)]
     {
-        let details = cluster.at(path);
-        let Some(at) = details.time("completedAt").or(details.time("startedAt")) else { continue };
-        let subject = match details.given("id") {
-            Some(id) => format!("in place, with the id {id}"),
-            None => format!("from PostgreSQL {} to {}", details["from"], details["version"]),
-        };
-        entries.push(Entry {
-            at,
-            kind,
-            message: format!("{subject}: {}", details.text("phase")),
-            details: details.clone(),
-        });
+        entries.extend(restore.as_ref().and_then(|it| {
+            let message = format!("in place, with the id {}: {}", it.id, it.phase);
+            Some(Entry {
+                at: it.completed_at.time().or(it.started_at.time())?,
+                kind: "restore",
+                message,
+                details: details.clone(),
+            })
+        }));
     }
+    entries.extend(status.upgrade.as_ref().and_then(|it| {
+        let message = format!("from PostgreSQL {} to {}: {}", it.from, it.version, it.phase);
+        let at = it.completed_at.time().or(it.started_at.time())?;
+        Some(Entry { at, kind: "upgrade", message, details: records.upgrade.clone() })
+    }));
     entries.extend(list_undos(cluster).into_iter().rev().filter_map(|details| {
         Some(Entry { at: details.time("at")?, kind: "undo", message: details.text("message").to_owned(), details })
     }));
@@ -80,14 +84,17 @@ fn list_entries(cluster: &Value) -> Vec<Entry> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::screens::tests::{cluster, with};
+    use crate::{
+        objects::tests::typed,
+        screens::tests::{cluster, with},
+    };
 
     #[test]
     fn a_failover_of_long_ago_is_listed_with_its_pause_and_its_loss() {
         let failover = json!({"at": "2025-01-01T00:00:00Z", "from": "a", "to": "b", "reason": "silent", "withoutWritesMs": 4200, "possibleLossBytes": 0});
         let restore = json!({"id": "x", "phase": "Completed", "completedAt": "2026-01-01T00:00:00Z"});
         let cluster = with(cluster(), json!({"earlierFailovers": [failover], "restore": restore}));
-        let entries = list_entries(&cluster);
+        let entries = list_entries(typed(&cluster));
         assert_eq!(entries.iter().map(|entry| entry.kind).collect::<Vec<_>>(), ["failover", "restore", "switchover"]);
         assert_eq!(entries[0].message, "a to b, 4.2 s without writes, nothing lost: silent");
     }

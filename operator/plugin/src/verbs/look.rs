@@ -78,7 +78,7 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
 /// Some flags have an effect only together with others.
 fn refuse_unused_flags(call: &Look, wants_json: bool) -> Result<()> {
     let (opens, takes) = (call.before.is_some() || call.at.is_some(), call.take.is_some());
-    let searches = call.before == Some(Before::LastEntry) || !(opens || takes || call.end || call.take_back.is_some());
+    let searches = call.before == Some(Before::LastEntry) || !(opens || takes || call.end);
     let problem = if !searches && (call.since.is_some() || call.min_rows.is_some()) {
         "--since and --min-rows go only with --dropped, --undo or --before last."
     } else if (call.dry_run || call.merge || call.neighbours.is_some()) && call.undo.is_none() {
@@ -153,7 +153,6 @@ mod tests {
             "--undo last --since 7d --dry-run",
             "--undo 1:0/8..2:0/10 --min-rows 1 --merge",
             "--undo last --neighbours similar",
-            "--take-back 1:0/8..2:0/10 --yes",
         ] {
             assert!(is_valid(flags), "{flags}");
         }
@@ -166,10 +165,6 @@ mod tests {
             "--take t --dry-run",
             "--take t --merge",
             "--neighbours all",
-            "--take-back last",
-            "--take-back 1:0/8 --undo 1:0/8",
-            "--take-back 1:0/8 --dry-run",
-            "--take-back 1:0/8 --since 1h",
             "--undo 1:0/10..1:0/8",
             "--undo last --take t",
             "--undo last -d x",

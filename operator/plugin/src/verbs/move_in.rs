@@ -34,6 +34,7 @@ use crate::{
     cli::MoveIn,
     error::{DONE, Error, Result},
     exec::Instance,
+    objects::Cluster,
     session::Session,
     terminal,
 };
@@ -55,7 +56,7 @@ impl<'a> Move<'a> {
         self.session.api.find(source::CLUSTERS, name).await?.ok_or_else(missing)
     }
 
-    async fn get_new(&self) -> Result<Value> {
+    async fn get_new(&self) -> Result<Cluster> {
         self.session.api.get(CLUSTERS, &self.names.new).await
     }
 

@@ -1,20 +1,21 @@
 //! `replace-ca`: begins the replacement of a cluster's CA, or confirms it, and follows its stages.
 
 use jiff::Timestamp;
-use pgherd_crds::names::{CA_CONFIRMED, keys};
-use serde_json::{Value, json};
+use pgherd_crds::{
+    names::{CA_CONFIRMED, keys},
+    v1alpha1::postgres_cluster::{CaPhase, CaReplacementStatus},
+};
+use serde_json::json;
 
 use crate::{
     api::CLUSTERS,
     cli::Change,
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     session::{Session, update},
     terminal,
     wait::{self, Step},
 };
-
-const STATUS: &str = "status.caReplacement";
 
 pub(crate) async fn run(session: &Session, change: &Change, finishes: bool) -> Result<i32> {
     let (cluster, name) = (session.api.get(CLUSTERS, &change.name).await?, &change.name);
@@ -31,8 +32,8 @@ pub(crate) async fn run(session: &Session, change: &Change, finishes: bool) -> R
     terminal::confirm(change, &effect).await?;
     update(&session.api, name, |_| Ok(Some(patch.clone()))).await?;
     session.note_begun(name, &format!("kubectl pgherd status {name}"));
-    let cluster = wait::follow(session, CLUSTERS, name, async |cluster| Ok(judge(cluster.at(STATUS), &value))).await?;
-    if cluster.at(STATUS)["phase"] != "Completed" {
+    let cluster = wait::follow(session, CLUSTERS, name, async |cluster| Ok(judge(cluster, &value))).await?;
+    if read_status(&cluster).phase != CaPhase::Completed {
         let next = session.style().command(&format!("kubectl pgherd replace-ca {name} --finish"));
         session.say(&format!(
             "Give the key ca.crt of your connection Secrets to each client that verifies the server. Then run: {next}"
@@ -42,10 +43,10 @@ pub(crate) async fn run(session: &Session, change: &Change, finishes: bool) -> R
 }
 
 /// A replacement that is under way keeps its name, so the command can be repeated.
-fn choose_value(cluster: &Value, finishes: bool, now: Timestamp) -> Result<String> {
-    let status = cluster.at(STATUS);
-    match (status.given("name").filter(|_| status["phase"] != "Completed"), finishes) {
-        _ if cluster.at("spec.suspend") == true => {
+fn choose_value(cluster: &Cluster, finishes: bool, now: Timestamp) -> Result<String> {
+    let status = read_status(cluster);
+    match (status.name.given().filter(|_| status.phase != CaPhase::Completed), finishes) {
+        _ if cluster.spec.suspend == Some(true) => {
             Err(Error::Refused(format!("{} is suspended. Remove spec.suspend first.", cluster.name())))
         }
         (Some(name), true) => Ok(format!("{name}{CA_CONFIRMED}")),
@@ -57,12 +58,17 @@ fn choose_value(cluster: &Value, finishes: bool, now: Timestamp) -> Result<Strin
     }
 }
 
-fn judge(status: &Value, value: &str) -> Step {
-    match status.text("phase") {
-        _ if status["name"] != value.trim_end_matches(CA_CONFIRMED) => Step::Unanswered,
-        "AwaitingConfirmation" if value.ends_with(CA_CONFIRMED) => Step::Unanswered,
-        "AwaitingConfirmation" => Step::Done("both CAs are trusted and published".to_owned()),
-        "Completed" => Step::Done("the old CA is withdrawn, and its sessions have ended".to_owned()),
-        phase => Step::Going(format!("{phase}: {}", status.text("message"))),
+fn read_status(cluster: &Cluster) -> CaReplacementStatus {
+    cluster.status.ca_replacement.clone().unwrap_or_default()
+}
+
+fn judge(cluster: &Cluster, value: &str) -> Step {
+    let status = read_status(cluster);
+    match status.phase {
+        _ if status.name != value.trim_end_matches(CA_CONFIRMED) => Step::Unanswered,
+        CaPhase::AwaitingConfirmation if value.ends_with(CA_CONFIRMED) => Step::Unanswered,
+        CaPhase::AwaitingConfirmation => Step::Done("both CAs are trusted and published".to_owned()),
+        CaPhase::Completed => Step::Done("the old CA is withdrawn, and its sessions have ended".to_owned()),
+        phase => Step::Going(format!("{phase}: {}", status.message.text())),
     }
 }

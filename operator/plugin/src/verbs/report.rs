@@ -18,10 +18,11 @@ use serde_json::{Value, json};
 use self::redact::Redactor;
 use super::show::observe;
 use crate::{
-    api::{Api, BACKUPS, CLAIMS, CLUSTERS, EVENTS, Kind, LEASES, PGHERD, PODS},
+    api::{Api, BACKUPS, CLAIMS, CLUSTERS, EVENTS, Kind, LEASES, PGHERD, PODS, SCHEDULES},
     diagnosis::Diagnosis,
     error::{DONE, Error, Result},
     json::Fields,
+    objects::{Cluster, Dependant, Text},
     screens::{self, Style, layout::size},
     session::Session,
     wait,
@@ -29,8 +30,8 @@ use crate::{
 
 /// Events come last: they are chosen by the objects before them.
 const KINDS: [Kind; 13] = [
-    BACKUPS,
-    Kind(PGHERD, "backupschedules"),
+    BACKUPS.0,
+    SCHEDULES.0,
     Kind(PGHERD, "postgresroles"),
     PODS,
     CLAIMS,
@@ -61,7 +62,8 @@ struct Report {
 pub(crate) async fn run(session: &Session, name: &str, file: Option<&Path>) -> Result<i32> {
     let (mut cluster, is_away) = observe(session, name).await?;
     let (redactor, now) = (Redactor::new(&cluster)?, Timestamp::now());
-    redactor.object(&mut cluster);
+    redactor.object(&mut cluster.json);
+    let cluster = Cluster::read(cluster.json)?;
     let mut report = Report { redactor, files: Vec::new(), kinds: 0, logs: 0, left_out: 0, missing: BTreeSet::new() };
     wait::limit(session, report.collect(&session.api, &cluster)).await?;
 
@@ -83,10 +85,10 @@ pub(crate) async fn run(session: &Session, name: &str, file: Option<&Path>) -> R
 }
 
 impl Report {
-    async fn collect(&mut self, api: &Api, cluster: &Value) -> Result<()> {
+    async fn collect(&mut self, api: &Api, cluster: &Cluster) -> Result<()> {
         let name = cluster.name();
-        let mut uids = BTreeSet::from([cluster.text("metadata.uid").to_owned()]);
-        self.add_objects(CLUSTERS, vec![cluster.clone()])?;
+        let mut uids = BTreeSet::from([cluster.metadata.uid.text().to_owned()]);
+        self.add_objects(CLUSTERS.0, vec![cluster.json.clone()])?;
         for kind in KINDS {
             let mut selection = ListParams::default();
             // Objects that users write need not have the label.
@@ -97,7 +99,9 @@ impl Report {
             objects.retain(|object| match object.get("involvedObject") {
                 // The Events of an instance's earlier pod often tell the cause.
                 Some(about) => uids.contains(about.text("uid")) || names::ordinal(name, about.text("name")).is_some(),
-                None => kind.0 != PGHERD || object.text("spec.clusterRef.name") == name,
+                None => {
+                    kind.0 != PGHERD || Dependant::read(object.clone()).is_ok_and(|it| it.spec.cluster_ref.name == name)
+                }
             });
             uids.extend(objects.iter().map(|object| object.text("metadata.uid").to_owned()));
             for pod in objects.iter().filter(|_| kind == PODS) {

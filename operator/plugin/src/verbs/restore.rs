@@ -5,8 +5,10 @@ mod deleted;
 mod in_place;
 
 use jiff::{Timestamp, Zoned, tz::TimeZone};
-use pgherd_crds::v1alpha1::conditions::{ARCHIVING, PRIMARY_AVAILABLE};
-use serde_json::Value;
+use pgherd_crds::v1alpha1::{
+    conditions::{ARCHIVING, PRIMARY_AVAILABLE},
+    postgres_cluster::Target,
+};
 
 use super::{
     backups::{find_other_place, list_backups},
@@ -17,7 +19,7 @@ use crate::{
     cli::Restore,
     entry_id::EntryId,
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     request::Goal,
     session::Session,
     terminal, time,
@@ -70,7 +72,7 @@ pub(crate) async fn run(session: &Session, call: &Restore) -> Result<i32> {
 }
 
 /// A further sentence for a refusal, if a backup from before the target is in a store that the cluster has left.
-async fn name_earlier_store(session: &Session, cluster: &Value, goal: Goal) -> Result<String> {
+async fn name_earlier_store(session: &Session, cluster: &Cluster, goal: Goal) -> Result<String> {
     let backups = match list_backups(session, cluster.name()).await {
         // The refusal holds without this hint.
         Err(Error::Forbidden(_)) => Vec::new(),
@@ -80,7 +82,7 @@ async fn name_earlier_store(session: &Session, cluster: &Value, goal: Goal) -> R
     let mut early = backups
         .iter()
         .rev()
-        .filter(|it| it.at("status.restorable") == true && it.time("status.completedAt").is_some_and(is_early));
+        .filter(|it| it.status.restorable == Some(true) && it.status.completed_at.time().is_some_and(is_early));
     let found = early.find_map(|backup| Some((backup.name(), find_other_place(cluster, backup)?)));
     Ok(found.map_or_else(String::new, |(name, place)| {
         format!(" The older Backup {name} is in the earlier store {place}. Name that store in spec.bootstrap.recovery of a new cluster.")
@@ -88,7 +90,7 @@ async fn name_earlier_store(session: &Session, cluster: &Value, goal: Goal) -> R
 }
 
 /// The operator has a primary archive its newest WAL before a restore. Without that, the archive may end long before now.
-fn require_newest_commits(cluster: &Value) -> Result<()> {
+fn require_newest_commits(cluster: &Cluster) -> Result<()> {
     let why = match (cluster.condition(PRIMARY_AVAILABLE, "True"), cluster.condition(ARCHIVING, "False")) {
         (Some(_), None) => return Ok(()),
         (None, _) => "has no primary that could archive its newest commits",
@@ -110,17 +112,17 @@ fn parse_goal(call: &Restore, now: &Zoned) -> Result<Goal> {
 }
 
 /// Says what can be restored, and how the time was understood. The operator judges the window's end, which moves.
-fn introduce(cluster: &Value, goal: Goal, now: &Zoned) -> Result<Vec<String>> {
-    let (name, window) = (cluster.name(), cluster.at("status.backup"));
+fn introduce(cluster: &Cluster, goal: Goal, now: &Zoned) -> Result<Vec<String>> {
+    let (name, window) = (cluster.name(), cluster.status.backup.clone().unwrap_or_default());
     // The window learns of a new backup a moment later.
-    if window["backups"] == 0 && cluster.at("status.lastBackup").is_null() {
+    if window.backups == Some(0) && cluster.status.last_backup.is_none() {
         return Err(Error::Refused(format!("{name} has no backup, so there is nothing to restore.")));
     }
     let mut lines = Vec::new();
-    if let Some(earliest) = window.time("earliestTime") {
+    if let Some(earliest) = window.earliest_time.time() {
         // An older backup can reach a time before a gap, or on an abandoned timeline.
         if let Some(target) =
-            goal.time.filter(|target| *target < earliest && goal.timeline.is_none() && window.items("gaps").is_empty())
+            goal.time.filter(|target| *target < earliest && goal.timeline.is_none() && window.gaps.is_empty())
         {
             let first = Timestamp::from_second(earliest.as_second() + 1).unwrap_or(earliest);
             let (target, first) = (time::in_full(target, now), time::in_full(first, now));
@@ -128,7 +130,7 @@ fn introduce(cluster: &Value, goal: Goal, now: &Zoned) -> Result<Vec<String>> {
                 "the target is {target}, but {name} can go back only as far as {first}."
             )));
         }
-        let latest = window.time("latestTime").unwrap_or(earliest).max(earliest);
+        let latest = window.latest_time.time().unwrap_or(earliest).max(earliest);
         let window = time::window(earliest, latest, now);
         lines.push(format!(
             "{name} can go back to any moment from {window}, and to later ones once their WAL is archived."
@@ -149,33 +151,38 @@ fn introduce(cluster: &Value, goal: Goal, now: &Zoned) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-/// The line that ends a restore. `request` is the path of the part of the spec that asked for it, and `result` that of its status.
-fn describe_result(cluster: &Value, request: &str, result: &str, now: &Zoned) -> String {
-    let (name, result) = (cluster.name(), cluster.at(result));
-    let mut text = match (cluster.at(request).time("target.time"), cluster.at(request).given("target.lsn")) {
+/// What the status says about the end of a restore, in place or into a new cluster.
+struct Outcome<'a> {
+    source_timeline: Option<u32>,
+    last_transaction: Option<Timestamp>,
+    differences: &'a [String],
+}
+
+/// The line that ends a restore of the cluster `name`.
+fn describe_result(name: &str, target: Option<&Target>, result: &Outcome<'_>, now: &Zoned) -> String {
+    let mut text = match (target.and_then(|it| it.time.time()), target.and_then(|it| it.lsn.given())) {
         (Some(target), _) => format!("{name} has what was committed by {}", time::second(target, now)),
         (None, Some(position)) => format!("{name} has what was committed up to {position}"),
         (None, None) => format!("{name} has all that was archived"),
     };
-    text.extend(result.number("sourceTimeline").map(|timeline| format!(" on timeline {timeline}")));
-    text.extend(
-        result.time("lastTransaction").map(|last| format!("; its last commit is from {}", time::in_full(last, now))),
-    );
-    text.extend(
-        result.items("differences").iter().filter_map(Value::as_str).map(|difference| format!(". Note: {difference}")),
-    );
+    text.extend(result.source_timeline.map(|timeline| format!(" on timeline {timeline}")));
+    text.extend(result.last_transaction.map(|last| format!("; its last commit is from {}", time::in_full(last, now))));
+    text.extend(result.differences.iter().map(|difference| format!(". Note: {difference}")));
     text
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::screens::tests::{cluster, now, set};
+    use crate::{
+        objects::tests::typed,
+        screens::tests::{cluster, now, set},
+    };
 
     #[test]
     fn the_target_is_shown_in_both_zones_and_refused_before_the_first_backup() {
         let introduce =
-            |target: &str| introduce(&cluster(), Goal { time: target.parse().ok(), ..Goal::default() }, &now());
+            |target: &str| introduce(typed(&cluster()), Goal { time: target.parse().ok(), ..Goal::default() }, &now());
         assert_eq!(introduce("2026-12-18T01:50:00Z").unwrap()[1], "02:50:00 in Europe/Berlin is 01:50:00 UTC.");
         assert_eq!(introduce("latest").unwrap()[1], "The target is the end of the archive.");
         let refusal = introduce("2026-12-17T09:21:00Z").unwrap_err().to_string();
@@ -190,16 +197,16 @@ mod tests {
         let mut cluster = cluster();
         cluster["status"]["restore"] = serde_json::json!({"sourceTimeline": 1, "lastTransaction": "2026-12-18 01:50:52.5+00", "differences": ["d is invalid"]});
         assert_eq!(
-            describe_result(&cluster, "spec.restore", "status.restore", &now()),
+            in_place::describe_end(typed(&cluster), &now()),
             "old has all that was archived on timeline 1; its last commit is from 2026-12-18 02:50:52.5 CET. Note: d is invalid"
         );
     }
 
     #[test]
     fn now_is_refused_unless_the_source_can_archive_its_newest_commits() {
-        require_newest_commits(&cluster()).unwrap();
+        require_newest_commits(typed(&cluster())).unwrap();
         for condition in ["PrimaryAvailable=False Hibernated", "Archiving=False ArchiveFailing"] {
-            let refusal = require_newest_commits(&set(cluster(), condition, 1, "")).unwrap_err().to_string();
+            let refusal = require_newest_commits(typed(&set(cluster(), condition, 1, ""))).unwrap_err().to_string();
             assert!(refusal.ends_with("use --to latest."), "{refusal}");
         }
     }
@@ -207,7 +214,7 @@ mod tests {
     #[test]
     fn a_cluster_without_a_backup_gets_no_copy() {
         let cluster = serde_json::json!({"metadata": {"name": "one"}, "status": {"backup": {"backups": 0}}});
-        let refusal = introduce(&cluster, Goal::default(), &now()).unwrap_err();
+        let refusal = introduce(typed(&cluster), Goal::default(), &now()).unwrap_err();
         assert_eq!(refusal.to_string(), "Refused: one has no backup, so there is nothing to restore.");
     }
 }

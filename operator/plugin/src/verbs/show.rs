@@ -6,7 +6,6 @@ use std::{collections::BTreeSet, time::Duration};
 
 use console::Term;
 use kube::api::ListParams;
-use serde_json::Value;
 use tokio::time::sleep;
 
 use self::silence::is_primary_silent;
@@ -15,14 +14,13 @@ use crate::{
     diagnosis::Diagnosis,
     error::{DONE, Error, Result},
     json::Fields,
+    objects::{Cluster, Text},
     screens::{self, Style},
     session::Session,
     terminal, time,
     wait::{self, PAUSE},
 };
 
-/// Where a cluster names its operator's Lease, as `namespace/name`.
-const LEASE: &str = "status.operator.lease";
 /// A Lease that was renewed fewer seconds ago has a holder, or is about to get the next one.
 const FRESH: i64 = 15;
 /// An operator renews its Lease within this time.
@@ -38,13 +36,13 @@ pub(crate) async fn list(session: &Session, all_namespaces: bool) -> Result<i32>
         outcome => outcome?,
     };
     let mut away = BTreeSet::new();
-    for lease in clusters.iter().map(|cluster| cluster.text(LEASE)).collect::<BTreeSet<_>>() {
+    for lease in clusters.iter().map(name_lease).collect::<BTreeSet<_>>() {
         away.extend(is_operator_away(session, lease).await?.then_some(lease));
     }
     let style = session.style();
     let mut diagnoses: Vec<_> = clusters
         .iter()
-        .map(|cluster| Diagnosis::new(cluster, away.contains(cluster.text(LEASE)), &style.now))
+        .map(|cluster| Diagnosis::new(cluster, away.contains(name_lease(cluster)), &style.now))
         .collect();
     screens::sort(&mut diagnoses);
     if session.wants_json {
@@ -114,10 +112,15 @@ pub(crate) async fn watch(session: &Session, name: &str) -> Result<i32> {
 }
 
 /// The cluster, and whether its operator is away.
-pub(super) async fn observe(session: &Session, name: &str) -> Result<(Value, bool)> {
+pub(super) async fn observe(session: &Session, name: &str) -> Result<(Cluster, bool)> {
     let cluster = session.api.get(CLUSTERS, name).await?;
-    let is_away = is_operator_away(session, cluster.text(LEASE)).await?;
+    let is_away = is_operator_away(session, name_lease(&cluster)).await?;
     Ok((cluster, is_away))
+}
+
+/// The Lease of the cluster's operator, as `namespace/name`.
+fn name_lease(cluster: &Cluster) -> &str {
+    cluster.status.operator.as_ref().map_or("", |operator| operator.lease.text())
 }
 
 /// False also where that can't be known: the role `view` may not read Leases.

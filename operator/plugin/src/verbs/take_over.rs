@@ -8,6 +8,7 @@ mod progress;
 mod proof;
 mod token;
 
+use pgherd_crds::v1alpha1::postgres_cluster::StandbyPhase;
 use serde_json::{Value, json};
 
 pub(super) use self::progress::judge_promotion;
@@ -26,8 +27,8 @@ use crate::{
     cli::{Change, Connection, TakeOver},
     error::{Error, Result},
     exec::{EXEC, Instance},
-    json::Fields,
-    request::{Demand, PROMOTE, Request},
+    objects::{Cluster, Text},
+    request::{Demand, Request, build_excerpt, patch_promote},
     session::Session,
     terminal, time, wait,
 };
@@ -47,10 +48,10 @@ pub(crate) async fn run(session: &Session, call: &TakeOver) -> Result<i32> {
     }
 }
 
-async fn take_over(session: &Session, call: &TakeOver, standby: &Value) -> Result<i32> {
+async fn take_over(session: &Session, call: &TakeOver, standby: &Cluster) -> Result<i32> {
     let (change, now) = (&call.change, session.now());
     // An interrupted call may not have come so far.
-    if call.sync_suspended && standby.text("status.standby.phase") == "Promoted" {
+    if call.sync_suspended && standby.standby().phase == StandbyPhase::Promoted {
         print_promotion_for_git(session, standby)?;
     }
     check_standby(standby)?;
@@ -81,9 +82,9 @@ async fn take_over(session: &Session, call: &TakeOver, standby: &Value) -> Resul
 }
 
 /// Refuses a change that Argo CD or Flux could undo. `session` is the one that reaches the cluster.
-async fn check_sync(session: &Session, call: &TakeOver, cluster: &Value, request: &Request) -> Result<()> {
+async fn check_sync(session: &Session, call: &TakeOver, cluster: &Cluster, request: &Request) -> Result<()> {
     if call.sync_suspended {
-        return require_suspended(session, call.sync_context.as_deref(), cluster).await;
+        return require_suspended(session, call.sync_context.as_deref(), &cluster.json).await;
     }
     refuse_if_managed(session, cluster, request).map_err(|error| match error {
         Error::Refused(why) => Error::Refused(format!("{why} Or suspend the sync, and add --sync-suspended.")),
@@ -99,14 +100,14 @@ async fn connect_source(session: &Session, call: &TakeOver) -> Result<Session> {
 }
 
 /// Everything that can be checked is checked before the source stops. A move that was interrupted goes on where it is.
-async fn run_move(session: &Session, call: &TakeOver, standby: &Value, at_source: &Session) -> Result<i32> {
+async fn run_move(session: &Session, call: &TakeOver, standby: &Cluster, at_source: &Session) -> Result<i32> {
     let (change, source_api) = (&call.change, &at_source.api);
-    let source = source_api.get(CLUSTERS, standby.text("spec.bootstrap.recovery.from.cluster")).await?;
-    if source.given("status.handover").is_some() {
+    let source = source_api.get(CLUSTERS, standby.source()).await?;
+    if source.status.handover.given().is_some() {
         return resume_move(session, call, standby, at_source, &source).await;
     }
     check_pair(&source, standby)?;
-    let retire = Request::Retire { instances: source.number("spec.instances").unwrap_or_default() };
+    let retire = Request::Retire { instances: source.spec.instances };
     let is_retiring = retire.is_open(&source);
     let later = Request::Promote(Demand::Handover("TOKEN".to_owned()));
     if !is_retiring {
@@ -134,7 +135,7 @@ async fn run_move(session: &Session, call: &TakeOver, standby: &Value, at_source
         if !is_retiring {
             session.submit_to(source_api, &source, &retire).await?;
         }
-        let judge = async |source: &Value| judge_retirement(source);
+        let judge = async |source: &Cluster| judge_retirement(source);
         let retired = wait::follow_in(session, source_api, CLUSTERS, source.name(), judge).await?;
         hand_over(session, call, standby, source_api, &retired).await
     };
@@ -145,12 +146,12 @@ async fn run_move(session: &Session, call: &TakeOver, standby: &Value, at_source
 async fn resume_move(
     session: &Session,
     call: &TakeOver,
-    standby: &Value,
+    standby: &Cluster,
     at_source: &Session,
-    source: &Value,
+    source: &Cluster,
 ) -> Result<i32> {
     build_note(source, standby, Stage::Given)?;
-    let demand = Demand::Handover(source.text("status.handover").to_owned());
+    let demand = Demand::Handover(source.status.handover.text().to_owned());
     if call.change.dry_run {
         return session.print_object(&Request::Promote(demand).build_patch(standby));
     }
@@ -159,9 +160,9 @@ async fn resume_move(
 }
 
 /// None if the user may not run SQL there. A move works without that right, with weaker checks.
-async fn find_primary<'a>(at_source: &'a Session, source: &'a Value) -> Result<Option<Instance<'a>>> {
+async fn find_primary<'a>(at_source: &'a Session, source: &'a Cluster) -> Result<Option<Instance<'a>>> {
     let no_primary = || Error::Refused(format!("the source {} has no primary.", source.name()));
-    let pod = source.given("status.primary").ok_or_else(no_primary)?;
+    let pod = source.primary().ok_or_else(no_primary)?;
     match at_source.api.require("create", EXEC, pod).await {
         Err(error @ Error::Forbidden(_)) => {
             terminal::warn(&format!(
@@ -176,8 +177,8 @@ async fn find_primary<'a>(at_source: &'a Session, source: &'a Value) -> Result<O
 async fn confirm_move(
     session: &Session,
     change: &Change,
-    standby: &Value,
-    source: &Value,
+    standby: &Cluster,
+    source: &Cluster,
     primary: Option<Instance<'_>>,
 ) -> Result<()> {
     let losses = match primary {
@@ -187,7 +188,7 @@ async fn confirm_move(
     let effect = format!(
         "{} The source {}/{} stops FOR GOOD. Then the standby takes writes, with every commit. {losses}",
         describe_reached(standby, &session.now()),
-        source.text("metadata.namespace"),
+        source.namespace(),
         source.name()
     );
     // With --confirm, nobody sees the question.
@@ -197,7 +198,7 @@ async fn confirm_move(
     terminal::confirm_loss(change, effect.trim_end()).await
 }
 
-async fn confirm_promotion(session: &Session, call: &TakeOver, standby: &Value, demand: &Demand) -> Result<()> {
+async fn confirm_promotion(session: &Session, call: &TakeOver, standby: &Cluster, demand: &Demand) -> Result<()> {
     let change = &call.change;
     check_sync(session, call, standby, &Request::Promote(demand.clone())).await?;
     session.api.require("patch", CLUSTERS, &change.name).await?;
@@ -222,16 +223,16 @@ async fn confirm_promotion(session: &Session, call: &TakeOver, standby: &Value, 
 async fn hand_over(
     session: &Session,
     call: &TakeOver,
-    standby: &Value,
+    standby: &Cluster,
     source_api: &Api,
-    source: &Value,
+    source: &Cluster,
 ) -> Result<i32> {
     // The source stays retired, whatever becomes of the promotion.
-    if call.sync_suspended && find_gitops(source).is_some() {
-        print_for_git(session, source, &Request::Retire { instances: 0 }.build_patch(source))?;
+    if call.sync_suspended && find_gitops(&source.json).is_some() {
+        print_for_git(session, &source.json, &Request::Retire { instances: 0 }.build_patch(source))?;
     }
     note_token(source_api, source.name(), standby, Stage::Given).await?;
-    let promoted = promote(session, standby, Demand::Handover(source.text("status.handover").to_owned())).await?;
+    let promoted = promote(session, standby, Demand::Handover(source.status.handover.text().to_owned())).await?;
     if let Err(error) = note_token(source_api, source.name(), standby, Stage::Used).await {
         terminal::warn(&format!(
             "The regional switchover is complete, but the source could not be told that its token is used. {error}"
@@ -241,18 +242,18 @@ async fn hand_over(
 }
 
 /// Returns the cluster once it takes writes.
-async fn promote(session: &Session, standby: &Value, demand: Demand) -> Result<Value> {
+async fn promote(session: &Session, standby: &Cluster, demand: Demand) -> Result<Cluster> {
     if !demand.is_set(standby) {
         session.submit(standby, &Request::Promote(demand.clone())).await?;
     }
     let status = session.style().command(&format!("kubectl pgherd status {}", standby.name()));
     session.note_unfinished(format!("The promotion goes on: {status}"));
-    let judge = async |standby: &Value| judge_promotion(standby, &demand, &session.now());
+    let judge = async |standby: &Cluster| judge_promotion(standby, &demand, &session.now());
     wait::follow(session, CLUSTERS, standby.name(), judge).await
 }
 
-fn finish(session: &Session, call: &TakeOver, promoted: &Value) -> Result<i32> {
-    for difference in promoted.items("status.recovery.differences").iter().filter_map(Value::as_str) {
+fn finish(session: &Session, call: &TakeOver, promoted: &Cluster) -> Result<i32> {
+    for difference in promoted.status.recovery.iter().flat_map(|recovery| &recovery.differences) {
         terminal::warn(&format!("Note: {difference}."));
     }
     let name = promoted.name();
@@ -270,10 +271,9 @@ fn finish(session: &Session, call: &TakeOver, promoted: &Value) -> Result<i32> {
 }
 
 /// `bootstrap` can't change after the promotion, so the API server would refuse a manifest without `promote`.
-fn print_promotion_for_git(session: &Session, promoted: &Value) -> Result<()> {
-    if promoted.at(PROMOTE).is_null() {
+fn print_promotion_for_git(session: &Session, promoted: &Cluster) -> Result<()> {
+    if promoted.promote().is_none() {
         return Ok(());
     }
-    let target = json!({"standby": {"promote": promoted.at(PROMOTE)}});
-    print_for_git(session, promoted, &json!({"spec": {"bootstrap": {"recovery": {"target": target}}}}))
+    print_for_git(session, &promoted.json, &build_excerpt(&patch_promote(&Value::Null), &promoted.json))
 }

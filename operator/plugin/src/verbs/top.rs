@@ -33,8 +33,6 @@ const PAST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Each look starts a small program in every instance, and the past changes slowly.
 const PRESENT_PAUSE: Duration = Duration::from_secs(2);
 const PAST_PAUSE: Duration = Duration::from_secs(30);
-/// `pgherd` ends with this code if it does not know a subcommand.
-const UNKNOWN_SUBCOMMAND: i32 = 2;
 
 pub(crate) async fn run(session: &Session, call: &Top) -> Result<i32> {
     if !call.watch {
@@ -103,7 +101,7 @@ async fn ask(instance: Instance<'_>, period: Period) -> Result<Answer> {
     let output = output.map_err(failed_to_run)?;
     Ok(match output.status.code() {
         Some(0) => parse_answer(&output.stdout),
-        Some(UNKNOWN_SUBCOMMAND) => Answer::TooOld,
+
         _ => Answer::Failed(describe_failure(&output)),
     })
 }

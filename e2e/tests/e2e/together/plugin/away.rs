@@ -1,4 +1,4 @@
-//! The plugin with an object of an older operator, while no operator answers. No pod runs.
+//! The plugin with a stored status, while no operator answers. No pod runs.
 
 use pgherd_e2e::{
     Result,
@@ -14,7 +14,7 @@ use crate::{checks::claim, in_namespace};
 
 const NAMESPACE: &str = "e2e-plugin-away";
 const POLICY: &str = include_str!("away.yaml");
-const OLD: &str = include_str!("../../../../../operator/plugin/fixtures/f72f63d.yaml");
+const OLD: &str = include_str!("../../../../../operator/plugin/fixtures/cluster.yaml");
 const RESTORE: &str = "restore old --to 2026-12-18T01:44:30Z";
 
 #[tokio::test]
@@ -29,9 +29,13 @@ async fn without_an_operator_the_plugin_leaves_no_request_behind() -> Result<()>
         is_interrupted(&edit).await?;
         gives_up(&edit).await?;
 
-        set_status(json!({"operator": {"version": "0.1.0", "lease": format!("{NAMESPACE}/gone")}})).await?;
+        set_status(json!({"operator": {"version": "0.11.0", "lease": format!("{NAMESPACE}/gone")}})).await?;
         edit.expect("status old", 3, "! NoOperator").await?;
-        set_status(json!({"operator": null, "readyInstances": "1/2"})).await?;
+        let waiting = json!({
+            "type": "PrimaryAvailable", "status": "False", "reason": "CommitsWait", "message": "no replica streams",
+            "lastTransitionTime": "2026-12-18T01:44:32Z",
+        });
+        set_status(json!({"operator": {"lease": null}, "conditions": [waiting]})).await?;
         view.expect("status old", 4, "HOLDS UP COMMITS").await?;
         view.expect("-A", 4, "COMMITS WAIT").await
     })

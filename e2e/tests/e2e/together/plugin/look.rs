@@ -157,7 +157,7 @@ async fn merges_rows_that_are_in_use(cluster: &Cluster, edit: &Plugin) -> Result
     edit.expect(&format!("look c --undo {id} --merge --yes"), 0, "public.customers: 3 rows reverted").await?;
     let rows = ask(cluster, "SELECT count(*), count(is_active) FROM customers WHERE name = 'old'").await?;
     claim(rows == "2001|3", || format!("the merge has left these rows: {rows}"))?;
-    edit.expect(&format!("look c --take-back {id} --yes"), 0, "public.customers: 3 rows reverted").await?;
+    edit.expect(&format!("undo c {id} --take-back --yes"), 0, "public.customers: 3 rows reverted").await?;
     let rows = ask(cluster, "SELECT count(*), count(is_active) FROM customers WHERE name = 'lost'").await?;
     claim(rows == "3|3", || format!("these rows have the accident's value again: {rows}"))
 }

@@ -102,7 +102,7 @@ fn old_data_leads_to_a_restore_before_the_loss_if_there_is_an_archive() {
     let said = advise(&old);
     let [restore, force] = ["restore old --to latest", "switchover old old-1 --force"].map(|words| said.find(words));
     assert!(restore.is_some() && restore < force, "{said}");
-    old["spec"]["backup"] = json!({});
+    old["spec"]["backup"] = Value::Null;
     assert!(!advise(&old).contains("restore"));
 }
 

@@ -12,6 +12,7 @@ use crate::{
     api::{Answer, Api, Write, is_of_admission},
     error::Result,
     json::Fields,
+    objects::Cluster,
 };
 
 /// These kinds are created and never applied again. The plugin also never reads a Secret.
@@ -33,13 +34,12 @@ pub(super) fn name(object: &Value) -> String {
 
 impl<'a> Trials<'a> {
     pub(super) fn new(api: &'a Api, manifest: &'a Manifest, cluster: &str) -> Self {
-        Self { api, manifest, report: Report::new(&json!({"metadata": {"name": cluster, "namespace": api.namespace}})) }
+        Self { api, manifest, report: Report::new(cluster, &api.namespace) }
     }
 
-    pub(super) async fn try_objects(&mut self, cluster: &Value, objects: &[Value]) -> Result<()> {
+    pub(super) async fn try_objects(&mut self, cluster: &Cluster, objects: &[Value]) -> Result<()> {
         // The cluster says that one of its pods is refused. That need not be the pod that is tried.
-        let lacks_pod =
-            cluster.condition(STALLED, "True").is_some_and(|stall| stall.text("reason") == Reason::PodRefused.as_str());
+        let lacks_pod = cluster.condition(STALLED, "True").is_some_and(|stall| stall.reason == Reason::PodRefused);
         let accounts = objects
             .iter()
             .filter(|object| object["kind"] == "ServiceAccount")

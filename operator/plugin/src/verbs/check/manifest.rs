@@ -7,6 +7,7 @@ use crate::{
     cli::Check,
     error::{Error, Result},
     json::Fields,
+    objects::{Dependant, Text},
     verbs::files::{list_files, parse_objects, read_text},
 };
 
@@ -23,7 +24,7 @@ pub(super) struct Manifest {
 }
 
 /// The namespace and the name of a cluster.
-pub(super) type Subject<'a> = (&'a str, &'a str);
+pub(super) type Subject = (String, String);
 
 impl Manifest {
     /// `chosen` is the namespace of `-n`, and `default` is the one for objects that name none.
@@ -89,7 +90,7 @@ impl Manifest {
     }
 
     /// The clusters of the files, and then those that other objects only name.
-    pub(super) fn list_subjects(&self) -> Vec<Subject<'_>> {
+    pub(super) fn list_subjects(&self) -> Vec<Subject> {
         let (clusters, mut subjects) = (self.own.iter().filter(|object| object["kind"] == CLUSTER), Vec::new());
         for subject in clusters.chain(&self.own).map(|object| self.find_subject(object)) {
             if !subjects.contains(&subject) {
@@ -100,22 +101,26 @@ impl Manifest {
     }
 
     /// Each of pgherd's objects belongs to exactly one subject.
-    pub(super) fn list_own<'a>(&'a self, subject: Subject<'a>) -> impl Iterator<Item = &'a Value> {
-        self.own.iter().filter(move |object| self.find_subject(object) == subject)
+    pub(super) fn list_own<'a>(&'a self, subject: &'a Subject) -> impl Iterator<Item = &'a Value> {
+        self.own.iter().filter(move |object| self.find_subject(object) == *subject)
     }
 
     /// An object that names no cluster is reported with the first one.
-    fn find_subject<'a>(&'a self, object: &'a Value) -> Subject<'a> {
+    fn find_subject(&self, object: &Value) -> Subject {
         let first = || self.own.iter().find_map(find_cluster);
-        find_cluster(object).or_else(first).unwrap_or((object.text("metadata.namespace"), object.name()))
+        find_cluster(object)
+            .or_else(first)
+            .unwrap_or_else(|| (object.text("metadata.namespace").into(), object.name().into()))
     }
 }
 
 /// The cluster that the object is, or that it names.
-pub(super) fn find_cluster(object: &Value) -> Option<Subject<'_>> {
-    let namespace = object.given("spec.clusterRef.namespace").unwrap_or(object.text("metadata.namespace"));
-    let name = if object["kind"] == CLUSTER { object.name() } else { object.text("spec.clusterRef.name") };
-    (is_name(namespace) && is_name(name)).then_some((namespace, name))
+pub(super) fn find_cluster(object: &Value) -> Option<Subject> {
+    let dependant = Dependant::read(object.clone()).ok()?;
+    let named = &dependant.spec.cluster_ref;
+    let namespace = named.namespace.given().unwrap_or(dependant.namespace());
+    let name = if object["kind"] == CLUSTER { dependant.name() } else { &named.name };
+    (is_name(namespace) && is_name(name)).then(|| (namespace.to_owned(), name.to_owned()))
 }
 
 pub(super) fn is_own_kind(kind: &str) -> bool {
@@ -146,7 +151,7 @@ mod tests {
         manifest.add(&text, None, "web").unwrap();
         assert_eq!(
             (manifest.list_subjects(), manifest.list("StorageClass").count()),
-            (vec![("web", "a"), ("db", "b")], 1)
+            (vec![("web".into(), "a".into()), ("db".into(), "b".into())], 1)
         );
     }
 

@@ -2,19 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use pgherd_crds::names::{MANAGER, keys};
-use serde_json::Value;
+use pgherd_crds::{
+    PostgresClusterSpec,
+    names::{MANAGER, keys},
+};
+use serde_json::{Value, json};
 
 use super::report::{Level, Report, Topic};
-use crate::json::Fields;
+use crate::{json::Fields, objects::Cluster};
 
 const ZONE: &str = "topology.kubernetes.io/zone";
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 
 /// Returns the number of zones in which the instances can run.
-pub(super) fn judge(cluster: &Value, nodes: &[Value], report: &mut Report) -> usize {
-    let usable: Vec<&Value> = nodes.iter().filter(|node| accepts(node, &cluster["spec"])).collect();
+pub(super) fn judge(cluster: &Cluster, nodes: &[Value], report: &mut Report) -> usize {
+    let usable: Vec<&Value> = nodes.iter().filter(|node| accepts(node, &cluster.spec)).collect();
     if usable.is_empty() {
         let message = format!("None of the {} nodes is ready and accepts the instances.", nodes.len());
         let fix = "Correct spec.nodeSelector, spec.affinity and spec.tolerations, or add nodes. An autoscaler may add them by itself.";
@@ -22,7 +25,7 @@ pub(super) fn judge(cluster: &Value, nodes: &[Value], report: &mut Report) -> us
         return 0;
     }
     find_obstacles(cluster, &usable, report);
-    find_risks(&cluster["spec"], &usable, report);
+    find_risks(&cluster.spec, &usable, report);
     let zones = count_values(&usable, ZONE);
     let place = match zones {
         0 => "which name no zone".to_owned(),
@@ -39,14 +42,14 @@ fn count_values(nodes: &[&Value], key: &str) -> usize {
 }
 
 /// A missing field counts as 1, which is Kubernetes' default for `minDomains`.
-fn read_count(object: &Value, field: &str) -> usize {
-    object.number(field).and_then(|number| usize::try_from(number).ok()).unwrap_or(1)
+fn read_count(number: Option<i32>) -> usize {
+    number.and_then(|number| usize::try_from(number).ok()).unwrap_or(1)
 }
 
 /// Required rules under which an instance would get no node.
-fn find_obstacles(cluster: &Value, usable: &[&Value], report: &mut Report) {
-    let instances = read_count(cluster, "spec.instances");
-    let apart = cluster.at("spec.affinity.podAntiAffinity").items(REQUIRED);
+fn find_obstacles(cluster: &Cluster, usable: &[&Value], report: &mut Report) {
+    let (instances, affinity) = (cluster.spec.instances as usize, json!(cluster.spec.affinity));
+    let apart = affinity["podAntiAffinity"].items(REQUIRED);
     for term in apart.iter().filter(|term| selects_instances(term, cluster)) {
         let key = term.text("topologyKey");
         let values = count_values(usable, key);
@@ -59,12 +62,12 @@ fn find_obstacles(cluster: &Value, usable: &[&Value], report: &mut Report) {
             report.add(Level::Obstacle, Topic::Nodes, &message, fix);
         }
     }
-    let spread = cluster.items("spec.topologySpreadConstraints");
-    for constraint in spread.iter().filter(|constraint| constraint["whenUnsatisfiable"] == "DoNotSchedule") {
-        let key = constraint.text("topologyKey");
+    let spread = cluster.spec.topology_spread_constraints.iter().flatten();
+    for constraint in spread.filter(|constraint| constraint.when_unsatisfiable == "DoNotSchedule") {
+        let key = &constraint.topology_key;
         let values = count_values(usable, key);
         // With too few domains, each may have only maxSkew instances.
-        if values < read_count(constraint, "minDomains") && values * read_count(constraint, "maxSkew") < instances {
+        if values < read_count(constraint.min_domains) && values * read_count(Some(constraint.max_skew)) < instances {
             let message = format!(
                 "The instances must be spread by {key}, but the usable nodes have only {values} value(s) of it."
             );
@@ -75,12 +78,13 @@ fn find_obstacles(cluster: &Value, usable: &[&Value], report: &mut Report) {
 }
 
 /// Ways in which one lost node or zone could take several instances.
-fn find_risks(spec: &Value, usable: &[&Value], report: &mut Report) {
-    let (instances, zones) = (read_count(spec, "instances"), count_values(usable, ZONE));
-    let apart = spec.at("affinity.podAntiAffinity");
+fn find_risks(spec: &PostgresClusterSpec, usable: &[&Value], report: &mut Report) {
+    let (instances, zones) = (spec.instances as usize, count_values(usable, ZONE));
+    let apart = &json!(spec.affinity)["podAntiAffinity"];
     let preferred = apart.items(PREFERRED).iter().map(|term| &term["podAffinityTerm"]);
-    let rules = apart.items(REQUIRED).iter().chain(preferred).chain(spec.items("topologySpreadConstraints"));
-    let keys: Vec<&str> = rules.map(|rule| rule.text("topologyKey")).collect();
+    let rules = apart.items(REQUIRED).iter().chain(preferred);
+    let spread = spec.topology_spread_constraints.iter().flatten().map(|rule| rule.topology_key.as_str());
+    let keys: Vec<&str> = rules.map(|rule| rule.text("topologyKey")).chain(spread).collect();
     let mut warn = |message: &str, fix: &str| report.add(Level::Warning, Topic::Nodes, message, fix);
     if usable.len() < instances {
         let message = format!(
@@ -88,11 +92,11 @@ fn find_risks(spec: &Value, usable: &[&Value], report: &mut Report) {
             usable.len()
         );
         warn(&message, "Add nodes, or lower spec.instances.");
-    } else if instances > 1 && !spec["affinity"].is_null() && keys.is_empty() {
+    } else if instances > 1 && spec.affinity.is_some() && keys.is_empty() {
         let message = "spec.affinity replaces the preference for different nodes, so the instances may share one.";
         warn(message, "Add a podAntiAffinity to spec.affinity.");
     }
-    if instances > 1 && zones > 1 && !spec["affinity"].is_null() && !keys.contains(&ZONE) {
+    if instances > 1 && zones > 1 && spec.affinity.is_some() && !keys.contains(&ZONE) {
         let message =
             format!("The nodes are in {zones} zones, and spec.affinity replaces the preference for different zones.");
         warn(&message, &format!("Add an entry with topologyKey: {ZONE} to spec.topologySpreadConstraints."));
@@ -100,27 +104,29 @@ fn find_risks(spec: &Value, usable: &[&Value], report: &mut Report) {
 }
 
 /// Whether an anti-affinity term is about the cluster's own instances.
-fn selects_instances(term: &Value, cluster: &Value) -> bool {
-    let mut labels = cluster.at("spec.inheritedMetadata.labels").as_object().cloned().unwrap_or_default();
+fn selects_instances(term: &Value, cluster: &Cluster) -> bool {
+    let mut labels = cluster.spec.inherited_metadata.as_ref().and_then(|it| it.labels.clone()).unwrap_or_default();
     let own = [(keys::CLUSTER, cluster.name()), (keys::NAME, "postgresql"), (keys::MANAGED_BY, MANAGER)];
     labels.extend(own.map(|(key, value)| (key.to_owned(), value.into())));
-    let (labels, selector) = (Value::Object(labels), &term["labelSelector"]);
+    let (labels, selector) = (json!(labels), &term["labelSelector"]);
     selector.is_object()
         && has_all(&labels, &selector["matchLabels"])
         && selector.items("matchExpressions").iter().all(|rule| holds(rule, &labels[rule.text("key")]))
 }
 
-fn accepts(node: &Value, spec: &Value) -> bool {
+fn accepts(node: &Value, spec: &PostgresClusterSpec) -> bool {
     let labels = node.at("metadata.labels");
-    let terms = spec.at("affinity.nodeAffinity")[REQUIRED].items("nodeSelectorTerms");
+    let [affinity, tolerations] = [json!(spec.affinity), json!(spec.tolerations)];
+    let terms = affinity["nodeAffinity"][REQUIRED].items("nodeSelectorTerms");
     let matches = |term: &Value| {
         term.items("matchExpressions").iter().all(|rule| holds(rule, &labels[rule.text("key")]))
             && term.items("matchFields").iter().all(|rule| holds(rule, node.at(rule.text("key"))))
     };
-    let is_tolerated = |taint: &Value| spec.items("tolerations").iter().any(|toleration| tolerates(toleration, taint));
+    let is_tolerated =
+        |taint: &Value| tolerations.as_array().into_iter().flatten().any(|toleration| tolerates(toleration, taint));
     node.condition("Ready", "True").is_some()
         && node.at("spec.unschedulable") != true
-        && has_all(labels, &spec["nodeSelector"])
+        && has_all(labels, &json!(spec.node_selector))
         && (terms.is_empty() || terms.iter().any(matches))
         && node.items("spec.taints").iter().all(|taint| taint["effect"] == "PreferNoSchedule" || is_tolerated(taint))
 }
@@ -156,6 +162,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::objects::tests::typed;
 
     /// The worst finding for three instances on four nodes in two zones. One of the nodes is tainted.
     fn find_worst(mut spec: Value) -> (Level, String) {
@@ -172,8 +179,8 @@ mod tests {
         ];
         spec["instances"] = json!(3);
         let cluster = json!({"metadata": {"name": "shop"}, "spec": spec});
-        let mut report = Report::new(&cluster);
-        judge(&cluster, &nodes, &mut report);
+        let mut report = Report::new("shop", "web");
+        judge(typed(&cluster), &nodes, &mut report);
         let worst = report.findings.remove(0);
         (worst.level, worst.message)
     }

@@ -8,17 +8,14 @@ use pgherd_crds::names::{self, keys};
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt;
 
-use super::{
-    admission::name,
-    manifest::DEPENDANTS,
-    report::{Level, Report, Topic},
-};
+use super::report::{Level, Report, Topic};
 use crate::{
     api::{Api, BACKUPS, CLUSTERS, Kind, PODS},
     cli::{Check, Connection},
     error::{Error, FIND_OPERATOR, Result},
     exec::{EXEC, describe_failure, failed_to_run},
     json::Fields,
+    objects::Cluster,
     session::Session,
 };
 
@@ -30,6 +27,7 @@ pub(super) async fn ask(
     session: &Session,
     call: &Check,
     api: &Api,
+    cluster: &Cluster,
     mut question: Value,
     report: &mut Report,
 ) -> Result<Option<Value>> {
@@ -52,7 +50,7 @@ pub(super) async fn ask(
         return Ok(None);
     };
     let allowed = session.api.within(pod.text("metadata.namespace")).require("create", EXEC, pod.name()).await;
-    let existing = add_existing(api, &mut question).await;
+    let existing = add_existing(api, cluster, &mut question).await;
     if report.keep(Topic::Operator, WHAT, allowed.and(existing))?.is_none() {
         return Ok(None);
     }
@@ -65,17 +63,10 @@ pub(super) async fn ask(
             for warning in preview.items("warnings").iter().filter_map(Value::as_str) {
                 report.add(Level::Warning, Topic::Operator, warning, "Correct the setting that the message names.");
             }
-            if preview["hasJudgedDependants"] != true {
-                let (message, fix) =
-                    ("The operator has not judged these objects.", "Upgrade it to version 0.9.0 or later.");
-                for object in DEPENDANTS.iter().flat_map(|(_, list)| question.items(list)) {
-                    report.add_about(Level::Unchecked, Topic::Operator, message, fix, Some(name(object)));
-                }
-            }
             Ok(Some(preview))
         }
         Err(error) => {
-            let fix = "This needs kubectl, and an operator of version 0.8.0 or later.";
+            let fix = "This needs kubectl, which must be able to run programs in the operator's pod.";
             report.add(Level::Unchecked, Topic::Operator, &format!("{WHAT} were not checked. {error}"), fix);
             Ok(None)
         }
@@ -100,12 +91,7 @@ fn choose_pod<'a>(pods: &'a [Value], namespace: &str) -> Option<&'a Value> {
 }
 
 /// The operator fits its objects to those that exist.
-async fn add_existing(api: &Api, question: &mut Value) -> Result<()> {
-    let find = async |kind, name: &str| match api.get(kind, name).await {
-        Err(Error::NotFound(_)) => Ok(Value::Null),
-        outcome => outcome,
-    };
-    let cluster = question["cluster"].clone();
+async fn add_existing(api: &Api, cluster: &Cluster, question: &mut Value) -> Result<()> {
     let own = ListParams::default().labels(&format!(
         "{}={},{}={}",
         keys::CLUSTER,
@@ -116,13 +102,12 @@ async fn add_existing(api: &Api, question: &mut Value) -> Result<()> {
     question["pods"] = json!(api.list(PODS, &own).await?);
     question["services"] = json!(api.list(Kind("v1", "services"), &own).await?);
     question["statefulSet"] = json!(api.list(Kind("apps/v1", "statefulsets"), &own).await?.first());
-    question["configMap"] = find(Kind("v1", "configmaps"), &names::config_map(cluster.name())).await?;
-    if let Some(name) = cluster.given("spec.bootstrap.recovery.from.backupRef.name") {
-        let backup = find(BACKUPS, name).await?;
-        if let Some(source) = backup.given("spec.clusterRef.name") {
-            question["backupCluster"] = find(CLUSTERS, source).await?;
-        }
-        question["backup"] = backup;
+    question["configMap"] = json!(api.find(Kind("v1", "configmaps"), &names::config_map(cluster.name())).await?);
+    if let Some(named) = cluster.recovery().and_then(|recovery| recovery.from.backup_ref.as_ref())
+        && let Some(backup) = api.find(BACKUPS, &named.name).await?
+    {
+        question["backupCluster"] = json!(api.find(CLUSTERS, &backup.spec.cluster_ref.name).await?.map(|it| it.json));
+        question["backup"] = backup.json;
     }
     Ok(())
 }

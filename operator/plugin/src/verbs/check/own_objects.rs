@@ -12,6 +12,7 @@ use crate::{
     api::{Api, PGHERD, SCHEDULES, Write},
     error::{Error, Result},
     json::Fields,
+    objects::Schedule,
 };
 
 /// Returns the objects that are not refused, as the operator would read them.
@@ -19,7 +20,7 @@ pub(super) async fn try_all(
     trials: &mut Trials<'_>,
     api: &Api,
     manifest: &Manifest,
-    subject: Subject<'_>,
+    subject: &Subject,
 ) -> Result<Vec<Value>> {
     let mut accepted = Vec::new();
     for object in manifest.list_own(subject) {
@@ -72,17 +73,17 @@ pub(super) async fn build_question(
     }
     let existing = api.list(SCHEDULES, &ListParams::default()).await;
     for schedule in report.keep(Topic::Admission, "The existing BackupSchedules", existing)?.unwrap_or_default() {
-        if find_cluster(&schedule) == find_cluster(&cluster)
-            && accepted.iter().all(|known| name(known) != name(&schedule))
+        if find_cluster(&schedule.json) == find_cluster(&cluster)
+            && accepted.iter().all(|known| name(known) != name(&schedule.json))
         {
-            accepted.push(schedule);
+            accepted.push(schedule.json);
         }
     }
-    for object in
-        accepted.iter().filter(|object| object["kind"] == "BackupSchedule" && object.at("spec.suspend") == true)
-    {
-        let (message, fix) = ("A suspended schedule makes no backups.", "Remove spec.suspend.");
-        report.add_about(Level::Warning, Topic::Manifest, message, fix, Some(name(object)));
+    for object in accepted.iter().filter(|object| object["kind"] == "BackupSchedule") {
+        if Schedule::read(object.clone())?.spec.suspend == Some(true) {
+            let (message, fix) = ("A suspended schedule makes no backups.", "Remove spec.suspend.");
+            report.add_about(Level::Warning, Topic::Manifest, message, fix, Some(name(object)));
+        }
     }
     let mut question = json!({"cluster": cluster});
     for (kind, list) in DEPENDANTS {

@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 
 use crate::{
     error::{DONE, Error, NEEDS_YOU, PARTLY_CHECKED, Result},
-    json::Fields,
     screens::layout::wrap,
 };
 
@@ -61,12 +60,8 @@ pub(super) struct Report {
 }
 
 impl Report {
-    pub(super) fn new(cluster: &Value) -> Self {
-        Self {
-            cluster: cluster.name().to_owned(),
-            namespace: cluster.text("metadata.namespace").to_owned(),
-            findings: Vec::new(),
-        }
+    pub(super) fn new(cluster: &str, namespace: &str) -> Self {
+        Self { cluster: cluster.to_owned(), namespace: namespace.to_owned(), findings: Vec::new() }
     }
 
     pub(super) fn add(&mut self, level: Level, topic: Topic, message: &str, fix: &str) {
@@ -161,7 +156,7 @@ mod tests {
 
     #[test]
     fn the_worst_finding_decides_the_exit_code_and_equal_findings_are_merged() {
-        let mut reports = [Report::new(&json!({"metadata": {"name": "shop", "namespace": "web"}}))];
+        let mut reports = [Report::new("shop", "web")];
         for (level, code) in [(Level::Fine, 0), (Level::Warning, 0), (Level::Unchecked, 8), (Level::Obstacle, 3)] {
             for object in ["Pod/a", "Job/b"] {
                 reports[0].add_about(level, Topic::Admission, "no", "ask", Some(object.to_owned()));

@@ -1,16 +1,20 @@
 //! Judges the storage classes of a cluster: whether they exist, can grow, and keep deleted volumes. Pure.
 
+use pgherd_crds::v1alpha1::postgres_cluster::Storage;
 use serde_json::Value;
 
 use super::report::{Level, Report, Topic};
-use crate::json::Fields;
+use crate::{
+    json::Fields,
+    objects::{Cluster, Text},
+};
 
 const DEFAULT_CLASS: &str = "storageclass.kubernetes.io/is-default-class";
 
 /// A kind of volume that the cluster needs.
 pub(super) struct Use<'a> {
     /// The field that names its class.
-    field: &'static str,
+    field: String,
     /// None for the default class.
     class: Option<&'a str>,
     purpose: Purpose,
@@ -24,17 +28,21 @@ enum Purpose {
     TestRestore,
 }
 
+/// Each with its field, as messages name it.
+pub(super) fn list_storages(cluster: &Cluster) -> impl Iterator<Item = (&'static str, &Storage)> {
+    let wal = cluster.spec.wal_storage.iter().map(|storage| ("spec.walStorage", storage));
+    [("spec.storage", &cluster.spec.storage)].into_iter().chain(wal)
+}
+
 /// `objects` are those of the operator, which has chosen the class for test restores.
-pub(super) fn list_uses<'a>(cluster: &'a Value, objects: &'a [Value]) -> Vec<Use<'a>> {
-    let volumes =
-        [("spec.storage.storageClassName", "spec.storage"), ("spec.walStorage.storageClassName", "spec.walStorage")];
-    let of_instances = volumes.into_iter().filter(|(_, path)| cluster.at(path).is_object()).map(|(field, path)| {
-        let purpose = if cluster.at(path)["autoGrow"].is_null() { Purpose::Instance } else { Purpose::GrowingInstance };
-        Use { field, class: cluster.given(field), purpose }
+pub(super) fn list_uses<'a>(cluster: &'a Cluster, objects: &'a [Value]) -> Vec<Use<'a>> {
+    let of_instances = list_storages(cluster).map(|(field, storage)| {
+        let purpose = if storage.auto_grow.is_none() { Purpose::Instance } else { Purpose::GrowingInstance };
+        Use { field: format!("{field}.storageClassName"), class: storage.storage_class_name.given(), purpose }
     });
     let volumes = objects.iter().filter(|object| object["kind"] == "Pod").flat_map(|pod| pod.items("spec.volumes"));
     let of_jobs = volumes.filter(|volume| volume["ephemeral"].is_object()).map(|volume| Use {
-        field: "verify.storageClassName of the BackupSchedule",
+        field: "verify.storageClassName of the BackupSchedule".to_owned(),
         class: volume.given("ephemeral.volumeClaimTemplate.spec.storageClassName"),
         purpose: Purpose::TestRestore,
     });
@@ -68,7 +76,7 @@ pub(super) fn judge(uses: &[Use<'_>], classes: &[Value], zones: usize, report: &
 }
 
 fn judge_class(wanted: &Use<'_>, class: &Value, zones: usize, report: &mut Report) {
-    let (field, keeps) = (wanted.field, class["reclaimPolicy"] == "Retain");
+    let (field, keeps) = (&wanted.field, class["reclaimPolicy"] == "Retain");
     let mut add = |level, words: &str, fix: &str| {
         report.add(level, Topic::Storage, &format!("The StorageClass {} {words}.", class.name()), fix);
     };
@@ -106,6 +114,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::objects::tests::typed;
 
     fn find(storage: &Value, objects: &[Value], zones: usize) -> Vec<(Level, String)> {
         let classes = [
@@ -114,8 +123,8 @@ mod tests {
                 "volumeBindingMode": "WaitForFirstConsumer"}),
         ];
         let cluster = json!({"spec": {"storage": storage}});
-        let mut report = Report::new(&cluster);
-        judge(&list_uses(&cluster, objects), &classes, zones, &mut report);
+        let mut report = Report::new("shop", "web");
+        judge(&list_uses(typed(&cluster), objects), &classes, zones, &mut report);
         report.findings.into_iter().filter(|it| it.level != Level::Fine).map(|it| (it.level, it.message)).collect()
     }
 

@@ -7,24 +7,22 @@ use crate::{
     error::{Error, Result},
     exec::{EXEC, Instance, PROGRAM, Server, describe_failure, failed_to_run},
     json::Fields,
+    objects::Cluster,
     session::Session,
-    verbs::{
-        look::list::{UNKNOWN_COMMAND, choose_reader, refuse_old_instances},
-        require_store,
-    },
+    verbs::{look::list::choose_reader, require_store},
 };
 
 const FIX: &str = "Correct spec.backup.objectStore, its Secrets, or the rights of its keys.";
 
 /// Names the flag, because the test writes to the store and so does not run by itself.
-pub(super) fn offer(session: &Session, cluster: &Value, report: &mut Report) {
+pub(super) fn offer(session: &Session, cluster: &Cluster, report: &mut Report) {
     if require_store(cluster).is_ok() {
         let command = session.style().command(&format!("kubectl pgherd check {} --store", cluster.name()));
         report.add(Level::Fine, Topic::Store, &format!("To test the object store too: {command}"), "");
     }
 }
 
-pub(super) async fn check(session: &Session, cluster: &Value, report: &mut Report) -> Result<()> {
+pub(super) async fn check(session: &Session, cluster: &Cluster, report: &mut Report) -> Result<()> {
     match run_test(session, cluster, report).await {
         Err(error @ (Error::Refused(_) | Error::Forbidden(_))) => {
             report.add(Level::Unchecked, Topic::Store, &format!("The object store was not checked. {error}"), "");
@@ -34,15 +32,12 @@ pub(super) async fn check(session: &Session, cluster: &Value, report: &mut Repor
     }
 }
 
-async fn run_test(session: &Session, cluster: &Value, report: &mut Report) -> Result<()> {
+async fn run_test(session: &Session, cluster: &Cluster, report: &mut Report) -> Result<()> {
     require_store(cluster)?;
     let pod = choose_reader(cluster, "check-store")?;
     session.api.require("create", EXEC, pod).await?;
     let test = Instance { session, pod }.start(&[PROGRAM, "check-store", "--instance", "--json"], None)?;
     let output = test.wait_with_output().await.map_err(failed_to_run)?;
-    if output.status.code() == Some(UNKNOWN_COMMAND) {
-        return Err(refuse_old_instances(session, cluster, "0.9.0"));
-    }
     let Ok(tests) = serde_json::from_slice::<Vec<Value>>(&output.stdout) else {
         let message = format!("{pod} failed to test the object store: {}", describe_failure(&output));
         report.add(Level::Obstacle, Topic::Store, &message, FIX);

@@ -74,7 +74,7 @@ impl Accident {
     }
 
     /// What others wrote can change the result of its undo. That is not so if one transaction has only dropped things.
-    pub(super) fn depends_on_others(&self) -> bool {
+    fn depends_on_others(&self) -> bool {
         self.is_span() || self.losses.iter().any(|loss| loss.has_changed_old_rows() || loss.kind == Kind::Truncated)
     }
 
@@ -126,7 +126,7 @@ impl Accident {
         self.losses.iter().filter(move |loss| loss.kind == kind)
     }
 
-    /// The moment right after its last transaction. None if the instance is too old to tell.
+    /// The moment right after its last transaction.  None if the list does not tell it.
     pub(super) fn find_end(&self) -> Option<EntryId> {
         self.losses.last()?.after_id
     }

@@ -1,6 +1,6 @@
 //! What the WAL shows about the writes of others during and after an accident. An undo claims no more than this allows. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::Deserialize;
 
@@ -21,27 +21,6 @@ pub(super) struct Surroundings {
     complete_after_lsn: Option<Position>,
     complete_before_lsn: Option<Position>,
     short_lived_rows: BTreeSet<(i64, i64)>,
-}
-
-impl Surroundings {
-    /// An instance of 0.7.0 does not follow single rows. So each table counts that had an insert after `end`, and then a delete. The
-    /// `list` must have all deletes and updates. It lacks transactions that only insert, but shows them as the write before another.
-    pub(super) fn infer(list: &[Loss], end: Position) -> Self {
-        let listed: BTreeSet<Position> = list.iter().filter_map(|loss| Some(loss.after_id?.position)).collect();
-        let (mut first_inserts, mut last_deletes) = (BTreeMap::new(), BTreeMap::new());
-        for loss in list.iter().filter(|loss| loss.position() >= end && loss.run.is_none()) {
-            let Some(file) = loss.file.map(|file| (loss.database_oid, file)) else { continue };
-            let follows_insert = loss.previous_write_lsn.is_some_and(|write| write > end && !listed.contains(&write));
-            if follows_insert || loss.kind == Kind::Inserted {
-                first_inserts.entry(file).or_insert(loss.position());
-            }
-            if loss.kind == Kind::Deleted {
-                last_deletes.insert(file, loss.position());
-            }
-        }
-        last_deletes.retain(|file, delete| first_inserts.get(file).is_some_and(|insert| *insert <= *delete));
-        Self { short_lived_rows: last_deletes.into_keys().collect(), ..Self::default() }
-    }
 }
 
 #[derive(Default)]

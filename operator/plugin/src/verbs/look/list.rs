@@ -5,8 +5,12 @@ pub(super) mod names;
 mod render;
 pub(super) mod survey;
 
-use jiff::{Span, Timestamp, Zoned};
-use pgherd_crds::Reason;
+use jiff::{Timestamp, Zoned};
+use pgherd_core::quantity::parse_duration;
+use pgherd_crds::{
+    Reason,
+    v1alpha1::postgres_cluster::{MemberPhase::Known, MemberStatus},
+};
 use serde_json::{Value, json};
 
 use self::names::add_names;
@@ -22,13 +26,12 @@ use crate::{
     error::{DONE, Error, Result},
     exec::{EXEC, Instance, PROGRAM, Server, describe_failure, failed_to_run},
     json::Fields,
+    objects::{Cluster, Text},
     session::Session,
     terminal, time,
     verbs::require_store,
 };
 
-/// With this exit code the program refuses its command line.
-pub(crate) const UNKNOWN_COMMAND: i32 = 2;
 const DEFAULT_MIN_ROWS: u64 = 1000;
 
 struct List {
@@ -70,7 +73,7 @@ impl List {
     }
 }
 
-pub(super) async fn run(session: &Session, call: &Look, cluster: &Value) -> Result<i32> {
+pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster) -> Result<i32> {
     let (list, now) = (observe_list(session, cluster, Question::new(session, call)?).await?, session.now());
     let min_rows = find_min_rows(call);
     let shown = list_shown(&list.losses, min_rows);
@@ -97,14 +100,14 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Value) -> Resu
 }
 
 /// Returns the id of the newest entry, and the list that has it.
-async fn find_last_id(session: &Session, call: &Look, cluster: &Value) -> Result<(EntrySpan, List)> {
+async fn find_last_id(session: &Session, call: &Look, cluster: &Cluster) -> Result<(EntrySpan, List)> {
     let (list, now) = (observe_list(session, cluster, Question::new(session, call)?).await?, session.now());
     list.require_complete().map_err(|error| Error::Failed(format!("{error} Choose an id from --dropped instead.")))?;
     let none = || Error::Failed(format!("No loss was found {}.", render::describe_times(&list.covered, &now)));
     Ok((Accident::find_last_id(&list.losses, find_min_rows(call)).ok_or_else(none)?, list))
 }
 
-pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Value) -> Result<Accident> {
+pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Cluster) -> Result<Accident> {
     let (id, list) = find_last_id(session, call, cluster).await?;
     // This list has only the sum of a run.
     let Some(last) = Accident::find(&list.losses, id, find_min_rows(call)).filter(|_| id.last.is_none()) else {
@@ -118,43 +121,26 @@ fn find_min_rows(call: &Look) -> u64 {
     call.min_rows.unwrap_or(DEFAULT_MIN_ROWS)
 }
 
-pub(crate) fn refuse_old_instances(session: &Session, cluster: &Value, needed: &str) -> Error {
-    let name = cluster.name();
-    let restart = session.style().command(&format!("kubectl pgherd restart {name}"));
-    Error::Refused(format!(
-        "{name} runs a pgherd before {needed}. Upgrade the operator, and restart the instances: {restart}"
-    ))
-}
-
-async fn observe_list(session: &Session, cluster: &Value, question: Question) -> Result<List> {
+async fn observe_list(session: &Session, cluster: &Cluster, question: Question) -> Result<List> {
     require_store(cluster)?;
     let (now, Question { since, min_rows, include }) = (session.now(), question);
     let reader = Instance { session, pod: choose_reader(cluster, "list-losses")? };
     session.api.require("create", EXEC, reader.pod).await?;
-    let primary = cluster.given("status.primary").map(|pod| Instance { session, pod });
+    let primary = cluster.primary().map(|pod| Instance { session, pod });
     let written = match primary {
         Some(primary) => primary.query("postgres", include_str!("list/archive.sql"), &[]).await,
         None => Err(Error::Failed(format!("{} has no primary.", cluster.name()))),
     };
     let timeline =
-        written.as_ref().ok().and_then(|written| written.number("timeline")).or(cluster.number("status.timeline"));
-    let mut flags = vec![format!("--system-id={}", cluster.text("status.systemId")), format!("--since={since}")];
+        written.as_ref().ok().and_then(|written| written.number("timeline")).or(cluster.status.timeline.map(i64::from));
+    let mut flags = vec![format!("--system-id={}", cluster.status.system_id.text()), format!("--since={since}")];
     flags.extend(timeline.map(|timeline| format!("--timeline={timeline}")));
     flags.push(format!("--min-rows={min_rows}"));
     flags.extend(include.map(|id| format!("--include={}", id.first.position)));
     flags.extend(include.and_then(|id| id.last).map(|last| format!("--include-until={}", last.position)));
-    // An instance before 0.8.0 refuses --neighbours. One before 0.7.0 refuses --spans too, and can only make a plain list.
-    let attempts: [&[&str]; 2] =
-        if include.is_some() { [&["--spans", "--neighbours"], &["--spans"]] } else { [&["--spans"], &[]] };
-    let mut found = None;
-    for more in attempts {
-        let flags: Vec<String> = flags.iter().cloned().chain(more.iter().map(ToString::to_string)).collect();
-        found = search(reader, cluster, &flags).await?;
-        if found.is_some() {
-            break;
-        }
-    }
-    let (mut losses, covered) = found.ok_or_else(|| refuse_old_instances(session, cluster, "0.7.0"))?;
+    flags.push("--spans".to_owned());
+    flags.extend(include.map(|_| "--neighbours".to_owned()));
+    let (mut losses, covered) = search(reader, &flags).await?;
     if let Err(error) = add_names(&primary.unwrap_or(reader), &mut losses).await {
         terminal::warn(&format!("Some names may be missing. {error}"));
     }
@@ -164,20 +150,20 @@ async fn observe_list(session: &Session, cluster: &Value, question: Question) ->
 }
 
 fn parse_since(text: &str, now: &Zoned) -> Result<Timestamp> {
-    // A span can also be written as 10:21:30, which here is a time of day.
-    let span = if text.contains(':') { None } else { text.parse::<Span>().ok() };
-    match span.and_then(|span| now.checked_sub(span.abs()).ok()) {
+    // 10:21:30 is a time of day here.
+    let duration = parse_duration(text).ok().filter(|_| !text.contains(':'));
+    match duration.and_then(|duration| now.checked_sub(duration).ok()) {
         Some(since) => Ok(since.timestamp()),
         None => time::parse_moment("--since", "90m, 7d, ", text, now),
     }
 }
 
 /// A replica that streams, so that the search does not slow the primary, or else the primary.
-pub(crate) fn choose_reader<'a>(cluster: &'a Value, command: &str) -> Result<&'a str> {
-    let streams = |member: &&Value| member["role"] == "replica" && member["phase"] == Reason::Replica.as_str();
-    let replica = cluster.items("status.members").iter().find(streams).map(|member| member.text("pod"));
-    match replica.or(cluster.given("status.primary")) {
-        Some(pod) if cluster.at("spec.instances") != 0 => Ok(pod),
+pub(crate) fn choose_reader<'a>(cluster: &'a Cluster, command: &str) -> Result<&'a str> {
+    let streams = |member: &&MemberStatus| member.role == "replica" && member.phase == Known(Reason::Replica);
+    let replica = cluster.status.members.iter().find(streams).map(|member| member.pod.as_str());
+    match replica.or(cluster.primary()) {
+        Some(pod) if cluster.spec.instances != 0 => Ok(pod),
         _ => Err(Error::Refused(format!(
             "{} has no running instance that could read its archive. Start one, or run pgherd {command} with the store's keys.",
             cluster.name()
@@ -186,8 +172,7 @@ pub(crate) fn choose_reader<'a>(cluster: &'a Value, command: &str) -> Result<&'a
 }
 
 /// Returns the losses, and what the search has covered. The program prints that last, so a list that was cut off lacks it.
-/// None if the program is too old for one of the flags.
-async fn search(reader: Instance<'_>, cluster: &Value, flags: &[String]) -> Result<Option<(Vec<Loss>, Value)>> {
+async fn search(reader: Instance<'_>, flags: &[String]) -> Result<(Vec<Loss>, Value)> {
     let program: Vec<&str> =
         [PROGRAM, "list-losses", "--instance"].into_iter().chain(flags.iter().map(String::as_str)).collect();
     let output = reader.start(&program, None)?.wait_with_output().await.map_err(failed_to_run)?;
@@ -196,13 +181,9 @@ async fn search(reader: Instance<'_>, cluster: &Value, flags: &[String]) -> Resu
     let (pod, failure) = (reader.pod, describe_failure(&output));
     match losses.pop().and_then(|mut last| last.get_mut("covered").map(Value::take)) {
         Some(covered) => match serde_json::from_value(Value::Array(losses)) {
-            Ok(losses) => Ok(Some((losses, covered))),
+            Ok(losses) => Ok((losses, covered)),
             Err(error) => Err(Error::Failed(format!("The list from {pod} can't be read: {error}"))),
         },
-        None if output.status.code() == Some(UNKNOWN_COMMAND) && failure.contains("unrecognized subcommand") => {
-            Err(refuse_old_instances(reader.session, cluster, "0.5.0"))
-        }
-        None if output.status.code() == Some(UNKNOWN_COMMAND) && failure.contains("unexpected argument") => Ok(None),
         None => Err(Error::Failed(format!("The search in {pod} did not come to its end: {failure}"))),
     }
 }
@@ -226,7 +207,7 @@ fn list_omissions(covered: &Value, written: &Result<Value>, now: &Zoned) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::screens::tests::now;
+    use crate::{objects::tests::typed, screens::tests::now};
 
     #[test]
     fn a_list_is_complete_only_without_gaps_and_up_to_what_the_primary_had_written() {
@@ -245,11 +226,11 @@ mod tests {
     fn a_replica_reads_the_archive_if_one_streams() {
         let members = json!([{"pod": "c-1", "role": "replica", "phase": "Restoring"}, {"pod": "c-2", "role": "replica", "phase": "Replica"}]);
         let mut cluster = json!({"spec": {"instances": 3}, "status": {"primary": "c-0", "members": members}});
-        assert_eq!(choose_reader(&cluster, "list-losses").unwrap(), "c-2");
+        assert_eq!(choose_reader(typed(&cluster), "list-losses").unwrap(), "c-2");
         cluster["status"]["members"] = json!([]);
-        assert_eq!(choose_reader(&cluster, "list-losses").unwrap(), "c-0");
+        assert_eq!(choose_reader(typed(&cluster), "list-losses").unwrap(), "c-0");
         cluster["spec"]["instances"] = json!(0);
-        assert!(choose_reader(&cluster, "list-losses").unwrap_err().to_string().contains("pgherd list-losses"));
+        assert!(choose_reader(typed(&cluster), "list-losses").unwrap_err().to_string().contains("pgherd list-losses"));
     }
 
     #[test]
@@ -257,6 +238,7 @@ mod tests {
         let since = |text| time::second(parse_since(text, &now()).unwrap(), &now());
         assert_eq!(since("1h"), time::second(now().timestamp() - jiff::SignedDuration::from_hours(1), &now()));
         assert_eq!(since("02:10:30"), "02:10:30");
+        assert_eq!([since("90m"), since("7d")], [since("1h30m"), since("168h")]);
         assert!(parse_since("soon", &now()).unwrap_err().to_string().starts_with("--since \"soon\" is not a time"));
     }
 }

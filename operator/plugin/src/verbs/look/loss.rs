@@ -9,7 +9,6 @@ use serde_json::{Map, Value};
 use super::{count, count_rows, undo::SAVED_PREFIX};
 use crate::entry_id::{EntryId, EntrySpan, Position};
 
-/// An instance before 0.7.0 lacks `after_id`, and some of the fields that have defaults. An undo refuses its entries.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Loss {

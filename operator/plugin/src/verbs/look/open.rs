@@ -3,7 +3,10 @@
 use std::time::{Duration, Instant};
 
 use jiff::{SignedDuration, Timestamp};
-use pgherd_crds::{Reason, v1alpha1::conditions::STALLED};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{conditions::STALLED, postgres_cluster::ScriptRun},
+};
 use serde_json::{Value, json};
 
 use super::{confirm, rescue::ask};
@@ -12,7 +15,7 @@ use crate::{
     cli::Look,
     error::{DONE, Error, Result},
     exec::{Instance, Server},
-    json::Fields,
+    objects::{Cluster, Text},
     request::Goal,
     session::Session,
     terminal, time,
@@ -23,7 +26,6 @@ use crate::{
 const KEEP_FOR: &str = "2h";
 /// The most rules that `postgresql.pgHba` may have.
 const MAX_RULES: usize = 100;
-const RECOVERY: &str = "spec.bootstrap.recovery";
 /// How often the deletion is tried while the look's status keeps changing.
 const TRIES: usize = 8;
 
@@ -52,10 +54,10 @@ impl Moment {
 pub(super) async fn open(
     session: &Session,
     call: &Look,
-    source: &Value,
+    source: &Cluster,
     before: Goal,
     after: Option<Goal>,
-) -> Result<(Value, Option<Value>)> {
+) -> Result<(Cluster, Option<Cluster>)> {
     require_store(source)?;
     let look = begin(session, call, source, Moment::Before, before).await?;
     let Some(after) = after else { return Ok((await_ready(session, source, &look).await?, None)) };
@@ -64,13 +66,14 @@ pub(super) async fn open(
 }
 
 /// Returns the name of the copy.
-async fn begin(session: &Session, call: &Look, source: &Value, moment: Moment, goal: Goal) -> Result<String> {
+async fn begin(session: &Session, call: &Look, source: &Cluster, moment: Moment, goal: Goal) -> Result<String> {
     let name = moment.name_copy(source.name());
     let mut unmasked = source.clone();
-    unmasked["spec"]["scripts"] = Value::Null;
+    unmasked.spec.scripts = None;
     let mut wanted = build_look(beside::prepare(session, &unmasked, &name, goal).await?);
     beside::use_scratch_class(session, source, &mut wanted).await?;
-    if source.items("spec.scripts").iter().any(|script| script["run"] == "EachCopy") {
+    let wanted = Cluster::read(wanted)?;
+    if source.spec.scripts.iter().flatten().any(|script| script.run == Some(ScriptRun::EachCopy)) {
         terminal::warn(&format!("{name} is not masked: the scripts with run: EachCopy don't run in a temporary copy."));
     }
     let existing = find(session, source.name(), moment).await?;
@@ -85,11 +88,11 @@ async fn begin(session: &Session, call: &Look, source: &Value, moment: Moment, g
     Ok(name)
 }
 
-async fn await_ready(session: &Session, source: &Value, name: &str) -> Result<Value> {
+async fn await_ready(session: &Session, source: &Cluster, name: &str) -> Result<Cluster> {
     session.note_begun(name, &format!("kubectl pgherd status {name}"));
     let end = session.style().command(&format!("kubectl pgherd look {} --end", source.name()));
     let began = Instant::now();
-    let judge = async |look: &Value| {
+    let judge = async |look: &Cluster| {
         if may_await_cleanup(look) && began.elapsed() < CLEANUP_TIMEOUT {
             return Ok(Step::Going("waiting until the objects of an earlier copy are deleted".to_owned()));
         }
@@ -97,7 +100,7 @@ async fn await_ready(session: &Session, source: &Value, name: &str) -> Result<Va
             .map_err(|why| Error::Refused(format!("{why}. {name} keeps trying. To delete it: {end}")))
     };
     let look = wait::follow(session, CLUSTERS, name, judge).await?;
-    if let Err(error) = roll_back_prepared(&Instance { session, pod: look.text("status.primary") }).await {
+    if let Err(error) = roll_back_prepared(&Instance { session, pod: look.status.primary.text() }).await {
         terminal::warn(&format!("Prepared transactions may still hold locks in {name}. {error}"));
     }
     if let Some(expiry) = find_expiry(&look) {
@@ -110,8 +113,8 @@ async fn await_ready(session: &Session, source: &Value, name: &str) -> Result<Va
 }
 
 /// The user may lack the right to see these objects, but the operator reports them, and tries again by itself.
-fn may_await_cleanup(look: &Value) -> bool {
-    let reason = look.condition(STALLED, "True").and_then(|stalled| Reason::parse(stalled.text("reason")));
+fn may_await_cleanup(look: &Cluster) -> bool {
+    let reason = look.condition(STALLED, "True").and_then(|stalled| Reason::parse(&stalled.reason));
     matches!(reason, Some(Reason::ApplyFailed | Reason::ForeignObject))
 }
 
@@ -140,12 +143,12 @@ pub(super) async fn end(session: &Session, source: &str) -> Result<i32> {
     if session.wants_json { session.print_object(&json!({"name": name, "deleted": was_there})) } else { Ok(DONE) }
 }
 
-pub(super) fn summarize(look: &Value) -> Value {
+pub(super) fn summarize(look: &Cluster) -> Value {
     json!({"name": look.name(), "expiresAt": find_expiry(look).map(|expiry| expiry.to_string())})
 }
 
 /// The temporary copy of `source`. Another cluster with that name is refused.
-pub(super) async fn find(session: &Session, source: &str, moment: Moment) -> Result<Option<Value>> {
+pub(super) async fn find(session: &Session, source: &str, moment: Moment) -> Result<Option<Cluster>> {
     match session.api.get(CLUSTERS, &moment.name_copy(source)).await {
         Ok(look) if is_look_at(&look, source) => Ok(Some(look)),
         Ok(other) => Err(Error::Refused(format!(
@@ -157,26 +160,19 @@ pub(super) async fn find(session: &Session, source: &str, moment: Moment) -> Res
     }
 }
 
-async fn create(session: &Session, look: &Value) -> Result<()> {
+async fn create(session: &Session, look: &Cluster) -> Result<()> {
     let name = look.name();
     if !wait::limit(session, beside::refuse_old_claims(session, name, "Use restore with --into")).await? {
         return Err(Error::Forbidden(format!("list persistentvolumeclaims, which shows that {name} gets new volumes")));
     }
-    let created = session.api.create(CLUSTERS, look).await?;
-    if created.at(RECOVERY).given("keepFor").is_none() {
-        let delete = session.style().command(&format!("kubectl delete pgc {name}"));
-        terminal::warn(&format!(
-            "{name} won't expire, because the operator is older than 0.5.0. Delete it yourself: {delete}"
-        ));
-    }
-    Ok(())
+    session.api.create(CLUSTERS, &look.json).await.map(drop)
 }
 
 /// False if there was no look.
 async fn delete(session: &Session, source: &str, moment: Moment) -> Result<bool> {
     for _ in 0..TRIES {
         let Some(look) = find(session, source, moment).await? else { return Ok(false) };
-        match session.api.delete(CLUSTERS, &look).await {
+        match session.api.delete(CLUSTERS.0, &look.json).await {
             Err(Error::Conflict(_)) => {}
             outcome => return outcome.map(|()| true),
         }
@@ -189,7 +185,7 @@ fn build_look(mut copy: Value) -> Value {
     refuse_clients(&mut copy["spec"]);
     copy["spec"]["deletionPolicy"] = json!("Delete");
     copy["spec"]["bootstrap"]["recovery"]["keepFor"] = json!(KEEP_FOR);
-    let mut parameters = copy.at("spec.postgresql.parameters").as_object().cloned().unwrap_or_default();
+    let mut parameters = copy["spec"]["postgresql"]["parameters"].as_object().cloned().unwrap_or_default();
     // A vacuum could erase the marks by which an undo finds the rows that the accident has changed.
     for (parameter, value) in [("default_transaction_read_only", "on"), ("autovacuum", "off")] {
         parameters.retain(|name, _| !name.eq_ignore_ascii_case(parameter));
@@ -204,31 +200,32 @@ fn build_look(mut copy: Value) -> Value {
 fn refuse_clients(spec: &mut Value) {
     let reject = json!({"database": "all", "user": "all", "address": "all", "method": "reject"});
     // The source's rules never apply. Without them, the copy would report that it has lost them.
-    let rules = std::iter::once(reject).chain(spec.items("postgresql.pgHba").iter().cloned());
-    spec["postgresql"]["pgHba"] = rules.take(MAX_RULES).collect();
-    if spec.at("networkPolicy.enabled") != false {
+    let rules = &mut spec["postgresql"]["pgHba"];
+    *rules = std::iter::once(reject).chain(rules.as_array().into_iter().flatten().cloned()).take(MAX_RULES).collect();
+    if spec["networkPolicy"]["enabled"] != false {
         spec["networkPolicy"] = json!({"clients": []});
     }
 }
 
-fn is_look_at(cluster: &Value, source: &str) -> bool {
-    cluster.at(RECOVERY).given("keepFor").is_some() && cluster.at(RECOVERY).text("from.cluster") == source
+fn is_look_at(cluster: &Cluster, source: &str) -> bool {
+    cluster.spec.keep_for().is_some() && cluster.source() == source
 }
 
-fn shows_same_moment(look: &Value, wanted: &Value) -> bool {
-    ["from.systemId", "timeline", "target"]
-        .iter()
-        .all(|path| look.at(RECOVERY).at(path) == wanted.at(RECOVERY).at(path))
+fn shows_same_moment(look: &Cluster, wanted: &Cluster) -> bool {
+    let [shown, wanted] =
+        [look, wanted].map(|copy| copy.recovery().map(|it| (&it.from.system_id, it.timeline, &it.target)));
+    shown == wanted
 }
 
-fn find_expiry(look: &Value) -> Option<Timestamp> {
-    let keep_for: SignedDuration = look.at(RECOVERY).given("keepFor")?.parse().ok()?;
-    look.time("status.recovery.completedAt")?.checked_add(keep_for).ok()
+fn find_expiry(look: &Cluster) -> Option<Timestamp> {
+    let keep_for: SignedDuration = look.spec.keep_for()?.parse().ok()?;
+    look.status.recovery.as_ref()?.completed_at.time()?.checked_add(keep_for).ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{json::Fields, objects::tests::typed};
 
     fn copy(lsn: &str) -> Value {
         json!({"spec": {"bootstrap": {"recovery": {"from": {"cluster": "shop"}, "timeline": 1, "target": {"lsn": lsn}}}}})
@@ -279,7 +276,7 @@ mod tests {
         let stalled =
             |reason: &str| json!({"status": {"conditions": [{"type": "Stalled", "status": "True", "reason": reason}]}});
         assert_eq!(
-            ["ApplyFailed", "ForeignObject", "InstanceFailed"].map(|reason| may_await_cleanup(&stalled(reason))),
+            ["ApplyFailed", "ForeignObject", "InstanceFailed"].map(|reason| may_await_cleanup(typed(&stalled(reason)))),
             [true, true, false]
         );
     }
@@ -287,9 +284,16 @@ mod tests {
     #[test]
     fn only_an_expiring_copy_of_the_same_cluster_counts_as_its_look() {
         let mut look = build_look(copy("0/8"));
-        assert!(is_look_at(&look, "shop") && !is_look_at(&look, "blog") && !is_look_at(&copy("0/8"), "shop"));
-        assert!(shows_same_moment(&look, &copy("0/8")) && !shows_same_moment(&look, &copy("0/10")));
+        assert!(
+            is_look_at(typed(&look), "shop")
+                && !is_look_at(typed(&look), "blog")
+                && !is_look_at(typed(&copy("0/8")), "shop")
+        );
+        assert!(
+            shows_same_moment(typed(&look), typed(&copy("0/8")))
+                && !shows_same_moment(typed(&look), typed(&copy("0/10")))
+        );
         look["status"]["recovery"]["completedAt"] = json!("2026-12-18T01:50:00Z");
-        assert_eq!(summarize(&look)["expiresAt"], "2026-12-18T03:50:00Z");
+        assert_eq!(summarize(typed(&look))["expiresAt"], "2026-12-18T03:50:00Z");
     }
 }

@@ -20,13 +20,13 @@ use std::{collections::BTreeMap, process::Stdio};
 
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use tokio::process::Child;
 
 use self::catalog::Catalog;
 use crate::{
     error::{Error, Result},
     exec::{EXEC, Instance, Server, name_own_connection},
+    objects::Cluster,
     session::Session,
 };
 
@@ -78,8 +78,8 @@ impl<'a, S: Server> Rescue<'a, S> {
 /// The primaries of the copy and of the running cluster, if the user may run programs in both.
 pub(super) async fn find_instances<'a>(
     session: &'a Session,
-    copy: &'a Value,
-    cluster: &'a Value,
+    copy: &'a Cluster,
+    cluster: &'a Cluster,
 ) -> Result<(Instance<'a>, Instance<'a>)> {
     let (from, into) = checks::choose_pods(copy, cluster)?;
     for pod in [from, into] {

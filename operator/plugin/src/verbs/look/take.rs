@@ -3,7 +3,7 @@
 mod objects;
 mod plan;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use self::{
     objects::Taken,
@@ -23,7 +23,7 @@ use crate::{
     cli::Look,
     error::{DONE, Error, Result},
     exec::Server,
-    json::Fields,
+    objects::Cluster,
     screens::layout::size,
     session::Session,
     verbs::psql::find_database,
@@ -34,8 +34,8 @@ use crate::{
 pub(super) async fn run(
     session: &Session,
     call: &Look,
-    cluster: &Value,
-    look: Option<Value>,
+    cluster: &Cluster,
+    look: Option<Cluster>,
     wanted: &str,
     database: Option<&str>,
 ) -> Result<i32> {
@@ -80,7 +80,7 @@ impl Take {
     /// Changes nothing.
     pub(super) async fn prepare(
         rescue: &Rescue<'_, impl Server>,
-        copy: &Value,
+        copy: &Cluster,
         wanted: &str,
         database: Option<&str>,
     ) -> Result<Self> {
@@ -115,7 +115,7 @@ impl Take {
     }
 }
 
-async fn find_copy(session: &Session, call: &Look) -> Result<Value> {
+async fn find_copy(session: &Session, call: &Look) -> Result<Cluster> {
     if let Some(name) = &call.from {
         return session.api.get(CLUSTERS, name).await;
     }
@@ -127,7 +127,7 @@ async fn find_copy(session: &Session, call: &Look) -> Result<Value> {
 }
 
 /// Looks in the named database. Without one it looks in the application's database, and then in all others.
-async fn find_table(from: &impl Server, copy: &Value, wanted: &str, named: Option<&str>) -> Result<(String, Found)> {
+async fn find_table(from: &impl Server, copy: &Cluster, wanted: &str, named: Option<&str>) -> Result<(String, Found)> {
     let all = list_databases(from).await?;
     let mut databases: Vec<&str> = match named {
         Some(named) => vec![named],

@@ -1,4 +1,4 @@
-//! `look --undo`: shows what it takes to undo one accident, asks, and does it in one transaction. The WAL does not say which
+//! `undo`: shows what it takes to undo one accident, asks, and does it in one transaction. The WAL does not say which
 //! transactions the user regards as the accident. So an undo names those that it undoes and their neighbours, and it ends with 0 only
 //! if it knows of no damage that is left and of no later write that it has reversed. It saves what it overwrites, for `take_back`.
 //!
@@ -24,8 +24,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::Value;
-
 use self::plan::Undo;
 use super::{
     confirm, list, open,
@@ -35,6 +33,7 @@ use crate::{
     api::CLUSTERS,
     cli::{Before, Look},
     error::{Error, Result},
+    objects::Cluster,
     request::Goal,
     session::Session,
     wait,
@@ -47,10 +46,12 @@ pub(super) const SAVED_PREFIX: &str = "pgherd_saved_";
 /// Each table has several steps, and hundreds of quick ones would push the plan off the screen.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
-pub(super) async fn run(session: &Session, call: &Look, cluster: &Value, entry: Before) -> Result<i32> {
+pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry: Before) -> Result<i32> {
     let accident = wait::limit(session, list::survey::find_accident(session, call, cluster, entry)).await?;
-    let end = accident.find_end().ok_or_else(|| list::refuse_old_instances(session, cluster, "0.7.0"))?;
-    // A merge goes on, because version 0.6.0 also marked accidents of which it left damage.
+    let end = accident
+        .find_end()
+        .ok_or_else(|| Error::Failed("The list does not tell where the accident ends.".to_owned()))?;
+    // A merge goes on, because the WAL may have the mark of a whole undo although damage was left.
     if !call.merge && accident.losses.iter().all(|loss| loss.is_undone || loss.is_detail()) {
         return report::finish_undone(session, call, &accident);
     }

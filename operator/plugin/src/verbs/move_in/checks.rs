@@ -1,5 +1,6 @@
 //! Finds every refusal that can be known while the source serves. It changes nothing.
 
+use pgherd_crds::v1alpha1::postgres_cluster::TlsMode;
 use serde_json::{Value, json};
 
 use super::{
@@ -12,6 +13,7 @@ use crate::{
     api::{CLUSTERS, LEASES, Write},
     error::Result,
     json::Fields,
+    objects::{Cluster, Text},
     request::{Demand, Request},
     verbs::{
         convert::Verdict,
@@ -70,17 +72,17 @@ fn add_conversion(plan: &Plan, findings: &mut Findings) {
 }
 
 /// The move raises the source's settings itself, so the obstacles of the way back are left out.
-fn add_status(new: &Value, findings: &mut Findings) {
+fn add_status(new: &Cluster, findings: &mut Findings) {
     let Findings { refusals, notes } = judge_standby(new, false);
-    let of_way_back = new.items("status.standby.wayBack.obstacles");
+    let of_way_back = new.standby().way_back.as_ref().map_or(&[][..], |way| &way.obstacles);
     findings.refusals.extend(refusals);
-    findings.notes.extend(notes.into_iter().filter(|note| !of_way_back.iter().any(|text| text == note)));
+    findings.notes.extend(notes.into_iter().filter(|note| !of_way_back.contains(note)));
 }
 
 /// Tries each write that follows the stop of the source.
-async fn try_switch(moving: &Move<'_>, old: &Value, new: Option<&Value>, findings: &mut Findings) {
+async fn try_switch(moving: &Move<'_>, old: &Value, new: Option<&Cluster>, findings: &mut Findings) {
     let (session, names) = (moving.session, &moving.names);
-    for object in [old].into_iter().chain(new) {
+    for object in [old].into_iter().chain(new.map(|new| &new.json)) {
         findings.add(require_suspended(session, moving.call.sync_context.as_deref(), object).await);
     }
     let mut patch = source::build_demotion(old, names, &[]);
@@ -91,35 +93,35 @@ async fn try_switch(moving: &Move<'_>, old: &Value, new: Option<&Value>, finding
     match new {
         Some(new) => {
             findings.add(promote.check(new));
-            findings.add(session.api.require_admission(Write::Merge(&promote.build_patch(new)), new).await);
+            findings.add(session.api.require_admission(Write::Merge(&promote.build_patch(new)), &new.json).await);
         }
         None => findings.add(session.api.require("patch", CLUSTERS, &names.new).await),
     }
     findings.refusals.dedup();
 }
 
-fn judge_source(Names { old, new, role, .. }: &Names, survey: &Value, cluster: &Value) -> Vec<String> {
+fn judge_source(Names { old, new, role, .. }: &Names, survey: &Value, cluster: &Cluster) -> Vec<String> {
     let list = |key: &str| {
         let names: Vec<&str> = survey.items(key).iter().filter_map(Value::as_str).collect();
         (!names.is_empty()).then(|| names.join(", "))
     };
     // Each instance needs two, and one that copies needs another one.
-    let needed =
-        2 * cluster.number("spec.instances").unwrap_or(1) + 1 + survey.number("usedSenders").unwrap_or_default();
-    let follows_other = cluster.given("status.standby.systemId").is_some_and(|id| id != survey.text("systemId"));
+    let needed = 2 * i64::from(cluster.spec.instances) + 1 + survey.number("usedSenders").unwrap_or_default();
+    let follows_other = cluster.standby().system_id.given().is_some_and(|id| id != survey.text("systemId"));
+    let tls = cluster.spec.tls.clone().unwrap_or_default();
     let refusals = [
         (survey["isReplica"] == json!(true)).then(|| format!("the primary of {old} is in recovery. Wait until it is healthy")),
         follows_other.then(|| format!("{new} follows another database than that of {old}. Choose another --suffix")),
         list("awaitsRestart").map(|names| format!("{old} waits for a restart, because of {names}. Let it restart first")),
         (survey.number("senders") < Some(needed))
             .then(|| format!("{old} has too few WAL senders. Raise its max_wal_senders to {needed}, which restarts it")),
-        cluster.given("spec.outsideReplica.role").filter(|other| other != role).map(|other| {
+        cluster.spec.outside_replica.as_ref().and_then(|it| it.role.given()).filter(|other| other != role).map(|other| {
             format!("{old} could not follow {new}, whose spec.outsideReplica admits {other}. Set its role to {role}")
         }),
-        list("withoutTls").filter(|_| cluster.text("spec.tls.mode") != "Optional").map(|names| {
+        list("withoutTls").filter(|_| tls.mode != Some(TlsMode::Optional)).map(|names| {
             format!("these roles connect without TLS, and would be locked out: {names}. Set tls.mode: Optional in {new}")
         }),
-        list("withCertificate").filter(|_| cluster.at("spec.tls.clientCaSecretRef").is_null()).map(|names| {
+        list("withCertificate").filter(|_| tls.client_ca_secret_ref.is_none()).map(|names| {
             format!("these roles show certificates that {new} would not trust: {names}. Name a copy of their CA in tls.clientCaSecretRef")
         }),
     ];
@@ -129,6 +131,7 @@ fn judge_source(Names { old, new, role, .. }: &Names, survey: &Value, cluster: &
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn each_fact_that_would_stop_the_move_or_its_clients_is_one_refusal() {
@@ -138,7 +141,7 @@ mod tests {
         let judge = |key: &str, value: Value, cluster: &Value| {
             let mut survey = survey.clone();
             survey[key] = value;
-            judge_source(&Names::new("shop", "pg"), &survey, cluster)
+            judge_source(&Names::new("shop", "pg"), &survey, typed(cluster))
         };
         for (key, value, words) in [
             ("systemId", json!("8"), "another database"),

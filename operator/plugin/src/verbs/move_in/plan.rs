@@ -16,6 +16,7 @@ use crate::{
     error::{Error, Result},
     exec::{EXEC, Server},
     json::Fields,
+    objects::Cluster,
     verbs::convert::{Conversion, PasswordCopy, Start, convert},
     wait,
 };
@@ -29,9 +30,11 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) struct Plan {
     pub old: Value,
     /// None while the move has yet to create it.
-    pub new: Option<Value>,
+    pub new: Option<Cluster>,
     /// The answer of `survey.sql`.
     pub survey: Value,
+    /// The new cluster as the conversion makes it.
+    converted: Cluster,
     pub conversion: Conversion,
     pub password: String,
     /// The Secrets that are missing or outdated, each with what it is for.
@@ -40,7 +43,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    pub(super) async fn observe(moving: &Move<'_>, old: Value, new: Option<Value>) -> Result<Self> {
+    pub(super) async fn observe(moving: &Move<'_>, old: Value, new: Option<Cluster>) -> Result<Self> {
         let (api, names) = (&moving.session.api, &moving.names);
         api.require("create", EXEC, source::find_primary(&old)?).await?;
         let survey = wait::limit(moving.session, await_survey(moving, &old)).await?;
@@ -53,7 +56,8 @@ impl Plan {
             None => uuid::Uuid::new_v4().simple().to_string(),
         };
         let needs_login = login.as_ref().is_none_or(|secret| survey["loginComment"] != render_comment(secret));
-        let mut plan = Self { old, new, survey, conversion, password, secrets: Vec::new(), needs_login };
+        let converted = Cluster::read(conversion.objects.first().cloned().unwrap_or_default())?;
+        let mut plan = Self { old, new, survey, converted, conversion, password, secrets: Vec::new(), needs_login };
         if login.is_none() {
             let secret =
                 build_secret(names, &names.login_secret, &[("username", &names.role), ("password", &plan.password)]);
@@ -71,8 +75,8 @@ impl Plan {
     }
 
     /// The new cluster as it is, or as it will be created.
-    pub(super) fn cluster(&self) -> &Value {
-        self.new.as_ref().or(self.conversion.objects.first()).unwrap_or(&Value::Null)
+    pub(super) fn cluster(&self) -> &Cluster {
+        self.new.as_ref().unwrap_or(&self.converted)
     }
 
     /// The Secrets that the new cluster names.
@@ -80,13 +84,15 @@ impl Plan {
         let (api, names, cluster) = (&moving.session.api, &moving.names, self.cluster());
         let ca = read_key(&api.get(SECRETS, &source::name_ca_secret(&self.old)).await?, "ca.crt")?;
         let uri = source::render_uri(&self.old, &names.role, &self.password);
-        let name = cluster.text("spec.bootstrap.recovery.from.connectionSecretRef.name");
+        let name = cluster.spec.source_server_secret().unwrap_or_default();
         let mut secrets = vec![(
             build_secret(names, name, &[("uri", &uri), ("ca.crt", &ca)]),
             format!("the address of {}", names.old),
         )];
         for PasswordCopy { role, from, to } in &self.conversion.copies {
-            if cluster.items("spec.roles").iter().any(|declared| declared.text("passwordSecretRef.name") == to) {
+            let mut declared =
+                cluster.spec.roles.iter().flatten().flat_map(|role| &role.definition.password_secret_ref);
+            if declared.any(|secret| secret.name == *to) {
                 let password = read_key(&api.get(SECRETS, from).await?, "password")?;
                 secrets.push((build_secret(names, to, &[("password", &password)]), format!("the password of {role}")));
             }
@@ -101,7 +107,7 @@ impl Plan {
 
     /// The patch by which an existing new cluster admits the source as its replica.
     pub(super) fn build_way_back(&self, names: &Names) -> Option<Value> {
-        self.new.as_ref().filter(|new| new.at("spec.outsideReplica").is_null())?;
+        self.new.as_ref().filter(|new| new.spec.outside_replica.is_none())?;
         Some(json!({"spec": {"outsideReplica": {"role": names.role}}}))
     }
 

@@ -3,7 +3,10 @@
 use std::time::{Duration, Instant};
 
 use pgherd_core::postgres::quote::{quote_identifier, quote_literal};
-use pgherd_crds::v1alpha1::conditions::{READY, READY_TO_TAKE_OVER, STALLED, STANDBY};
+use pgherd_crds::v1alpha1::{
+    conditions::{READY, READY_TO_TAKE_OVER, STALLED, STANDBY},
+    shared::Condition,
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -13,11 +16,13 @@ use super::{
     stage::Names,
 };
 use crate::{
-    api::{CLUSTERS, SCHEDULES},
+    api::{CLUSTERS, Resource, SCHEDULES},
     diagnosis::is_unread,
     error::{Error, Result},
     exec::Server,
     json::Fields,
+    objects::Cluster,
+    progress::Amount,
     session::update,
     wait::{self, Step},
 };
@@ -50,7 +55,7 @@ pub(super) async fn apply(moving: &Move<'_>, plan: &Plan) -> Result<()> {
     }
     // Once the cluster exists, a later call creates nothing.
     for object in plan.conversion.objects.iter().rev().filter(|_| plan.new.is_none()) {
-        let kind = if object["kind"] == "PostgresCluster" { CLUSTERS } else { SCHEDULES };
+        let kind = if object["kind"] == "PostgresCluster" { CLUSTERS.kind() } else { SCHEDULES.kind() };
         if api.find(kind, object.name()).await?.is_none() {
             api.create(kind, object).await?;
             session.say_step(&format!("the {} {} is created", object.text("kind"), object.name()))?;
@@ -92,19 +97,19 @@ async fn admit_login(moving: &Move<'_>) -> Result<()> {
 
 pub(super) async fn await_readiness(moving: &Move<'_>) -> Result<()> {
     let mut since = None;
-    let judge = async |new: &Value| {
+    let judge = async |new: &Cluster| {
         since = find_trouble(new).map(|_| since.unwrap_or_else(Instant::now));
         judge_readiness(new, since.map_or(Duration::ZERO, |since| since.elapsed()))
     };
     wait::follow(moving.session, CLUSTERS, &moving.names.new, judge).await.map(drop)
 }
 
-fn find_trouble(new: &Value) -> Option<&Value> {
+fn find_trouble(new: &Cluster) -> Option<&Condition> {
     let signs = [(STALLED, "True"), (STANDBY, "False"), (READY_TO_TAKE_OVER, "False")];
     signs.into_iter().find_map(|(type_, status)| new.condition(type_, status))
 }
 
-fn judge_readiness(new: &Value, troubled_for: Duration) -> Result<Step> {
+fn judge_readiness(new: &Cluster, troubled_for: Duration) -> Result<Step> {
     let name = new.name();
     if is_unread(new) {
         return Ok(Step::Unanswered);
@@ -112,15 +117,15 @@ fn judge_readiness(new: &Value, troubled_for: Duration) -> Result<Step> {
     if new.condition(READY_TO_TAKE_OVER, "True").is_some() {
         return Ok(Step::Done(format!("{name} has the data, and follows its source")));
     }
-    match find_trouble(new).map(|trouble| trouble.text("message")) {
+    match find_trouble(new).map(|trouble| trouble.message.as_str()) {
         Some(why) if troubled_for >= TROUBLE_TIMEOUT => Err(Error::Refused(format!("{name} can't take over: {why}"))),
         Some(why) => Ok(Step::Going(why.to_owned())),
         None => {
             let waiting = new.condition(READY, "False").or(new.condition(READY_TO_TAKE_OVER, "Unknown"));
             // The rest of that message changes every second.
-            let text = waiting.and_then(|it| it.text("message").split(';').next()).unwrap_or_default().to_owned();
-            let copying = new.items("status.members").iter().find(|member| member.at("progress.bytesDone").is_u64());
-            Ok(Step::of_member(copying.unwrap_or(&Value::Null), text))
+            let text = waiting.and_then(|it| it.message.split(';').next()).unwrap_or_default().to_owned();
+            let copying = new.status.members.iter().find(|member| Amount::of_member(member).is_some());
+            Ok(Step::of_member(copying, text))
         }
     }
 }

@@ -18,7 +18,8 @@ use crate::{
     error::{Error, Result},
     exec::{Server, failed_to_run},
     json::Fields,
-    request::PROMOTE,
+    objects::{Cluster, Text},
+    request::build_excerpt,
     verbs::gitops::{find_gitops, print_for_git},
     wait::{self, Step},
 };
@@ -33,7 +34,7 @@ const SETTINGS: &str = "SELECT json_object_agg(name, setting) FROM pg_settings W
 pub(super) async fn run(moving: &Move<'_>) -> Result<()> {
     let mut new = moving.get_new().await?;
     if find_state(&new) != State::Writes {
-        let judge = async |new: &Value| match find_state(new) {
+        let judge = async |new: &Cluster| match find_state(new) {
             State::Writes => Ok(Step::Done(format!("{} takes writes", new.name()))),
             State::Stopped => Err(Error::Refused(format!("{} is stopped. Raise its spec.instances first", new.name()))),
             _ => Ok(Step::Going(format!("waiting until {} takes writes", new.name()))),
@@ -49,10 +50,10 @@ pub(super) async fn run(moving: &Move<'_>) -> Result<()> {
     print_rest(moving, &moving.update_old(unmark).await?, &new).await
 }
 
-async fn demote(moving: &Move<'_>, old: &Value, new: &Value) -> Result<()> {
+async fn demote(moving: &Move<'_>, old: &Value, new: &Cluster) -> Result<()> {
     let (names, control_data) = (&moving.names, read_control_data(moving, old).await?);
     check_unchanged(&control_data, new)?;
-    let settings = moving.reach(new.text("status.primary")).query("postgres", SETTINGS, &[]).await?;
+    let settings = moving.reach(new.status.primary.text()).query("postgres", SETTINGS, &[]).await?;
     let raised = list_raised(&control_data, &settings);
     let build = |old: &Value| match decide_stage(names, old, Some(new))? {
         Stage::Promoted => Ok(Some(source::build_demotion(old, names, &raised))),
@@ -63,11 +64,13 @@ async fn demote(moving: &Move<'_>, old: &Value, new: &Value) -> Result<()> {
 }
 
 /// A source that has run since the promotion may have commits of its own.
-fn check_unchanged(control_data: &str, new: &Value) -> Result<()> {
-    let (stop, proven) =
-        (control_data.parse::<Shutdown>().ok(), new.at(PROMOTE).text("controlData").parse::<Shutdown>().ok());
+fn check_unchanged(control_data: &str, new: &Cluster) -> Result<()> {
+    let (stop, proven) = (
+        control_data.parse::<Shutdown>().ok(),
+        new.promote().and_then(|it| it.control_data.text().parse::<Shutdown>().ok()),
+    );
     match stop {
-        Some(stop) if stop.system_id == new.text("status.systemId") && proven.as_ref().is_none_or(|it| *it == stop) => {
+        Some(stop) if stop.system_id == new.status.system_id.text() && proven.as_ref().is_none_or(|it| *it == stop) => {
             Ok(())
         }
         _ => Err(Error::Refused(format!(
@@ -85,10 +88,10 @@ fn list_raised(control_data: &str, settings: &Value) -> Vec<(&'static str, u64)>
 }
 
 /// A replica can stream and call itself healthy without replaying. So it must pass a commit that is made now.
-async fn await_replay(moving: &Move<'_>, new: &Value) -> Result<()> {
+async fn await_replay(moving: &Move<'_>, new: &Cluster) -> Result<()> {
     let Names { old: name, new: new_name, .. } = &moving.names;
     let written =
-        wait::limit(moving.session, moving.reach(new.text("status.primary")).query("postgres", WRITE, &[])).await?;
+        wait::limit(moving.session, moving.reach(new.status.primary.text()).query("postgres", WRITE, &[])).await?;
     let (goal, mut replay) = (Position::parse(written.text("lsn")), Replay::new());
     let judge = async |old: &Value| {
         let (reached, waiting_for) = match observe_replay(moving, old).await {
@@ -130,18 +133,14 @@ async fn observe_replay(moving: &Move<'_>, old: &Value) -> Result<Value> {
     Err(Error::Failed("it is still fenced".to_owned()))
 }
 
-async fn print_rest(moving: &Move<'_>, old: &Value, new: &Value) -> Result<()> {
+async fn print_rest(moving: &Move<'_>, old: &Value, new: &Cluster) -> Result<()> {
     let (session, Names { old: old_name, new: new_name, .. }) = (moving.session, &moving.names);
     print_for_git(session, old, &source::select_changes(old))?;
-    if find_gitops(new).is_some() {
-        let spec = json!({"bootstrap": new.at("spec.bootstrap"), "outsideReplica": new.at("spec.outsideReplica")});
-        print_for_git(session, new, &json!({"spec": spec}))?;
-    } else {
-        let metadata = json!({"name": new_name, "namespace": new.at("metadata.namespace")});
-        let manifest =
-            json!({"apiVersion": new["apiVersion"], "kind": new["kind"], "metadata": metadata, "spec": new["spec"]});
-        print_for_git(session, new, &manifest)?;
-    }
+    let shape = match find_gitops(&new.json) {
+        Some(_) => json!({"spec": {"bootstrap": null, "outsideReplica": null}}),
+        None => json!({"apiVersion": null, "kind": null, "metadata": {"name": null, "namespace": null}, "spec": null}),
+    };
+    print_for_git(session, &new.json, &build_excerpt(&shape, &new.json))?;
     for sentence in clients::describe(moving, old).await {
         session.say(&sentence)?;
     }
@@ -151,6 +150,7 @@ async fn print_rest(moving: &Move<'_>, old: &Value, new: &Value) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn only_the_settings_that_are_lower_on_the_source_are_raised() {
@@ -164,11 +164,11 @@ mod tests {
         let stop = "Database system identifier: 7\nDatabase cluster state: shut down\nLatest checkpoint location: 0/28\n\
             Latest checkpoint's TimeLineID: 1\n";
         let mut new = crate::request::Request::Promote(crate::request::Demand::ControlData(stop.to_owned()))
-            .build_patch(&Value::Null);
+            .build_patch(typed(&Value::Null));
         new["status"] = json!({"systemId": "7"});
-        check_unchanged(stop, &new).unwrap();
+        check_unchanged(stop, typed(&new)).unwrap();
         for (was, is) in [("0/28", "0/A0"), ("shut down", "in production"), (": 7", ": 8")] {
-            assert!(check_unchanged(&stop.replace(was, is), &new).is_err(), "{is}");
+            assert!(check_unchanged(&stop.replace(was, is), typed(&new)).is_err(), "{is}");
         }
     }
 }

@@ -6,6 +6,7 @@ use super::source::{self, FENCE, MARK};
 use crate::{
     error::{Error, Result},
     json::Fields,
+    objects::{Cluster, Text},
     request::PROMOTE,
 };
 
@@ -58,10 +59,10 @@ impl Stage {
 }
 
 /// Refuses every state that this verb can't have left behind, because either side may have the newer data there.
-pub(super) fn decide_stage(names: &Names, old: &Value, new: Option<&Value>) -> Result<Stage> {
+pub(super) fn decide_stage(names: &Names, old: &Value, new: Option<&Cluster>) -> Result<Stage> {
     let Names { old: old_name, new: new_name, .. } = names;
-    let is_promoted = new.is_some_and(|new| new.given("status.systemId").is_some());
-    let follows = |new: &Value| new.given("spec.bootstrap.recovery.from.connectionSecretRef.name").is_some();
+    let is_promoted = new.is_some_and(|new| new.status.system_id.given().is_some());
+    let follows = |new: &Cluster| new.spec.source_server_secret().is_some();
     let is_stopped = source::is_fenced(old) && source::read_mark(old).is_some_and(|(target, _)| target == new_name);
     Err(Error::Refused(match new {
         _ if is_promoted && source::is_replica_of(old, new_name) => return Ok(Stage::Demoted),
@@ -89,7 +90,7 @@ pub(super) fn decide_stage(names: &Names, old: &Value, new: Option<&Value>) -> R
             }
             _ => format!("somebody has fenced instances of {old_name}. Remove its annotation {FENCE} first."),
         },
-        Some(new) if !new.at(PROMOTE).is_null() => {
+        Some(new) if new.promote().is_some() => {
             format!("{new_name} has a promotion waiting, although {old_name} is not stopped. Remove {PROMOTE} first.")
         }
         _ => return Ok(Stage::Serving),
@@ -101,9 +102,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::objects::tests::typed;
 
     fn decide(old: &Value, new: Option<&Value>) -> std::result::Result<Stage, String> {
-        decide_stage(&Names::new("shop", "pg"), old, new).map_err(|error| error.to_string())
+        decide_stage(&Names::new("shop", "pg"), old, new.map(typed)).map_err(|error| error.to_string())
     }
 
     fn standby(promote: &Value) -> Value {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use pgherd_core::postgres::shutdown::Shutdown;
+use pgherd_crds::v1alpha1::postgres_cluster::StandbyPhase;
 use serde_json::{Value, json};
 
 use super::{
@@ -21,7 +22,8 @@ use crate::{
     error::{Error, Result},
     exec::{Server, describe_failure, failed_to_run},
     json::Fields,
-    request::{Demand, PROMOTE, Request},
+    objects::{Cluster, Text},
+    request::{Demand, Request, build_excerpt},
     terminal,
     verbs::{gitops::require_suspended, take_over::judge_promotion},
     wait::{self, Step},
@@ -44,13 +46,13 @@ pub(super) async fn shorten_pause(moving: &Move<'_>) -> Result<()> {
     moving.session.say_step(&format!("{} writes a checkpoint", moving.names.old))?;
     let written = wait::limit(moving.session, primary.query("postgres", &format!("CHECKPOINT; {WRITE}"), &[])).await?;
     let (goal, mut replay) = (Position::parse(written.text("lsn")), Replay::new());
-    let judge = async |new: &Value| match Position::parse(new.text("status.standby.reachedLsn")) {
+    let judge = async |new: &Cluster| match Position::parse(new.standby().reached_lsn.text()) {
         reached if reached > goal => Ok(Step::Done(format!("{name} has replayed that checkpoint"))),
         reached if replay.note(reached) < STALL_TIMEOUT => Ok(Step::Going(String::new())),
         _ => Err(Error::Refused(format!("{name} does not show that it replays. Run kubectl pgherd explain {name}"))),
     };
     let new = wait::follow(moving.session, CLUSTERS, name, judge).await?;
-    let pods = new.items("status.members").iter().map(|member| member.text("pod")).chain([primary.pod]);
+    let pods = new.status.members.iter().map(|member| member.pod.as_str()).chain([primary.pod]);
     let all = join_all(pods.map(async |pod| moving.reach(pod).query("postgres", CHECKPOINT, &[]).await));
     for error in wait::limit(moving.session, async { Ok(all.await) }).await?.into_iter().filter_map(Result::err) {
         terminal::warn(&format!("Note: The pause may be longer, because a checkpoint has failed. {error}"));
@@ -117,7 +119,7 @@ impl Switch<'_> {
         session.note_unfinished(format!(
             "The promotion of {new} goes on. Run this command again to make {old} its replica."
         ));
-        let judge = async |new: &Value| judge_promotion(new, &read_demand(new), &session.now());
+        let judge = async |new: &Cluster| judge_promotion(new, &read_demand(new), &session.now());
         wait::follow(session, CLUSTERS, new, judge).await.map(|_| None)
     }
 
@@ -149,25 +151,25 @@ impl Switch<'_> {
         let (session, Names { old: old_name, new: name, .. }) = (self.moving.session, &self.moving.names);
         session.say_step(&format!("{old_name} is fenced, and writes pause"))?;
         let new = self.moving.get_new().await?;
-        if new.at(PROMOTE).is_null() {
+        if new.promote().is_none() {
             // After an interruption, somebody may have resumed a sync.
             let syncs = async {
                 let context = self.moving.call.sync_context.as_deref();
                 require_suspended(session, context, old).await?;
-                require_suspended(session, context, &new).await
+                require_suspended(session, context, &new.json).await
             };
             let (stop, ()) = tokio::try_join!(await_shutdown(self.moving, old, waiting_for), syncs)?;
             session.say_step(&format!("{old_name} is shut down at {}", stop.checkpoint))?;
             let promote = Request::Promote(Demand::ControlData(stop.render()));
-            let build = |old: &Value, new: &Value| match source::is_fenced(old) {
+            let build = |old: &Value, new: &Cluster| match source::is_fenced(old) {
                 true => promote.check(new).map(|()| Some(promote.build_patch(new))),
                 false => Err(Error::Refused(format!("somebody has lifted the fence of {old_name}"))),
             };
             self.update_new(build).await?;
         }
         "no operator has answered".clone_into(waiting_for);
-        let judge = async |new: &Value| {
-            if new.text("status.standby.phase") != "Following" {
+        let judge = async |new: &Cluster| {
+            if new.standby().phase != StandbyPhase::Following {
                 return Ok(Step::Done(format!("{name} has every commit")));
             }
             let step = judge_promotion(new, &read_demand(new), &session.now())?;
@@ -183,17 +185,18 @@ impl Switch<'_> {
     async fn withdraw(&self) -> Result<bool> {
         let (session, name) = (self.moving.session, &self.moving.names.new);
         let mut bootstrap = None;
-        let build = |_: &Value, new: &Value| {
-            bootstrap = (!new.at(PROMOTE).is_null()).then(|| new.at("spec.bootstrap").clone());
+        let build = |_: &Value, new: &Cluster| {
+            bootstrap =
+                new.promote().is_some().then(|| build_excerpt(&json!({"spec": {"bootstrap": null}}), &new.json));
             // The annotation changes the object in any case, so that a delayed patch of an earlier call fails.
             let mut patch = Request::Promote(read_demand(new)).build_withdrawal();
             patch["metadata"] = json!({"annotations": {MARK: self.call}});
-            Ok((new.text("status.standby.phase") == "Following").then_some(patch))
+            Ok((new.standby().phase == StandbyPhase::Following).then_some(patch))
         };
         if !self.update_new(build).await? {
             return Ok(false);
         }
-        let judge = async |new: &Value| {
+        let judge = async |new: &Cluster| {
             Ok(if is_unread(new) { Step::Unanswered } else { Step::Done(format!("{name} has no promotion waiting")) })
         };
         wait::follow(session, CLUSTERS, name, judge).await?;
@@ -204,11 +207,11 @@ impl Switch<'_> {
         }
         let bootstrap =
             bootstrap.ok_or_else(|| Error::Failed(format!("The Lease {name} names a primary, so the fence stays.")))?;
-        self.update_new(|_, _| Ok(Some(json!({"spec": {"bootstrap": bootstrap}})))).await.map(|_| false)
+        self.update_new(|_, _| Ok(Some(bootstrap.clone()))).await.map(|_| false)
     }
 
     /// Patches the new cluster while the mark on the source is this call's. False if `build` has nothing to write.
-    async fn update_new(&self, mut build: impl FnMut(&Value, &Value) -> Result<Option<Value>>) -> Result<bool> {
+    async fn update_new(&self, mut build: impl FnMut(&Value, &Cluster) -> Result<Option<Value>>) -> Result<bool> {
         loop {
             // In this order, a call that marks the source later also makes this patch fail.
             let (new, old) = (self.moving.get_new().await?, self.moving.get_old().await?);
@@ -222,8 +225,8 @@ impl Switch<'_> {
     }
 }
 
-fn read_demand(new: &Value) -> Demand {
-    Demand::ControlData(new.at(PROMOTE).text("controlData").to_owned())
+fn read_demand(new: &Cluster) -> Demand {
+    Demand::ControlData(new.promote().and_then(|promote| promote.control_data.clone()).unwrap_or_default())
 }
 
 /// The fence is asynchronous: CloudNativePG stops the server some time after the annotation.

@@ -3,7 +3,11 @@
 use regex::Regex;
 use serde_json::Value;
 
-use crate::{error::Result, json::Fields};
+use crate::{
+    error::Result,
+    json::Fields,
+    objects::{Cluster, Text},
+};
 
 const MASK: &str = "***";
 /// Shorter values of `env`, such as `on` or `UTC`, are not searched for elsewhere: they would match ordinary words.
@@ -36,11 +40,11 @@ pub(super) struct Redactor {
 }
 
 impl Redactor {
-    pub(super) fn new(cluster: &Value) -> Result<Self> {
+    pub(super) fn new(cluster: &Cluster) -> Result<Self> {
         let secret_name = Regex::new(SECRET_NAME)?;
-        let parameters = cluster.at("spec.postgresql.parameters").as_object().into_iter().flatten();
-        let values = parameters.filter(|(name, _)| secret_name.is_match(name)).filter_map(|(_, value)| value.as_str());
-        let values = values.chain(cluster.items("spec.env").iter().map(|variable| variable.text("value")));
+        let parameters = cluster.spec.postgresql.iter().flat_map(|it| &it.parameters).flat_map(|it| it.texts());
+        let values = parameters.filter(|(name, _)| secret_name.is_match(name)).map(|(_, value)| value.as_str());
+        let values = values.chain(cluster.spec.env.iter().flatten().map(|variable| variable.value.text()));
         let mut known: Vec<String> = values.filter(|value| value.len() >= SHORTEST_SECRET).map(String::from).collect();
         known.sort_by_key(|value| std::cmp::Reverse(value.len()));
         let secrets = SECRETS.into_iter().map(|pattern| Ok(Regex::new(pattern)?)).collect::<Result<_>>()?;
@@ -124,10 +128,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn a_log_loses_secrets_and_data() {
-        let redactor = Redactor::new(&json!({"spec": {"env": [{"name": "A", "value": "hush-env"}]}})).unwrap();
+        let redactor = Redactor::new(typed(&json!({"spec": {"env": [{"name": "A", "value": "hush-env"}]}}))).unwrap();
         for log in [
             "[7] STATEMENT:  alter role app\n\tpassword\n\t'hush'",
             "[7] DETAIL:  Key (card)=(hush) already exists.",
@@ -160,7 +165,7 @@ mod tests {
                       [8] FATAL:  password authentication failed for user \"app\"\n\
                       {\"level\":\"ERROR\",\"fields\":{\"message\":\"https://minio:9000 refuses\"}}\n";
         let log = format!("{useful}[7] STATEMENT:  insert\n\tinto t\n");
-        assert_eq!(Redactor::new(&Value::Null).unwrap().log(&log), (useful.to_owned(), 2));
+        assert_eq!(Redactor::new(typed(&Value::Null)).unwrap().log(&log), (useful.to_owned(), 2));
     }
 
     #[test]
@@ -174,7 +179,7 @@ mod tests {
                 "rollout": {"worked": {"env": [{"name": "LICENCE", "value": "hush"}]}},
             },
         });
-        Redactor::new(&cluster).unwrap().object(&mut cluster);
+        Redactor::new(typed(&cluster)).unwrap().object(&mut cluster);
         let text = cluster.to_string();
         assert!(!text.contains("hush"), "{text}");
         assert!(["16MB", "shop-app", "LICENCE", "duplicate key"].iter().all(|kept| text.contains(kept)), "{text}");

@@ -10,18 +10,22 @@ use jiff::{Timestamp, Zoned};
 use kube::api::ListParams;
 use pgherd_crds::{
     names,
-    v1alpha1::conditions::{READY, RECOVERY_SKIPPED, STALLED},
+    v1alpha1::{
+        conditions::{READY, RECOVERY_SKIPPED, STALLED},
+        postgres_cluster::{ClusterDeletionPolicy, RecoveryStatus},
+    },
 };
 use serde_json::{Value, json};
 
 pub(crate) use self::inherit::remove_cron;
 pub(crate) use self::scratch::use_scratch_class;
-use super::describe_result;
+use super::{Outcome, describe_result};
 use crate::{
     api::{CLAIMS, CLUSTERS, PGHERD},
     cli::Restore,
     error::{Error, Result},
     json::Fields,
+    objects::{Cluster, Text},
     request::Goal,
     screens::members::describe_work,
     session::Session,
@@ -38,24 +42,24 @@ pub(super) fn name_copy(source: &str, target: Timestamp, now: &Zoned) -> String 
 }
 
 /// The new object, with volumes as large as those of the source have grown.
-pub(crate) async fn prepare(session: &Session, source: &Value, name: &str, goal: Goal) -> Result<Value> {
+pub(crate) async fn prepare(session: &Session, source: &Cluster, name: &str, goal: Goal) -> Result<Value> {
     let mut copy = build_copy(source, name, goal)?;
-    if source.at("spec.backup.objectStore.credentialsSecretRef").is_null()
-        && source.given("spec.serviceAccount.name").is_none()
-    {
+    if source.store().is_none_or(|store| store.credentials_secret_ref.is_none()) && source.account().is_none() {
         terminal::warn(&format!(
             "The store's cloud role must trust the ServiceAccount {}.",
             names::instance_account(name)
         ));
     }
-    for script in copy.items("spec.scripts") {
+    for script in Cluster::read(copy.clone())?.spec.scripts.iter().flatten() {
         terminal::warn(&format!(
             "The script {} will change the data of the copy, because it has run: EachCopy.",
-            script.text("name")
+            script.name
         ));
     }
-    for (field, volume) in [("storage", "data"), ("walStorage", "wal")] {
-        if source["spec"][field]["autoGrow"].is_null() {
+    let storages =
+        [("storage", "data", Some(&source.spec.storage)), ("walStorage", "wal", source.spec.wal_storage.as_ref())];
+    for (field, volume, storage) in storages {
+        if storage.is_none_or(|storage| storage.auto_grow.is_none()) {
             continue;
         }
         match session.api.get(CLAIMS, &format!("{volume}-{}-0", source.name())).await {
@@ -75,36 +79,37 @@ pub(super) fn choose_judge(mut copy: Value, call: &Restore) -> Value {
     copy
 }
 
-fn build_copy(source: &Value, name: &str, goal: Goal) -> Result<Value> {
+fn build_copy(source: &Cluster, name: &str, goal: Goal) -> Result<Value> {
     let no_database = || Error::Refused(format!("{} has no database yet.", source.name()));
-    let system_id = source.given("status.systemId").ok_or_else(no_database)?;
+    let system_id = source.status.system_id.given().ok_or_else(no_database)?;
     let mut from =
-        json!({"objectStore": source.at("spec.backup.objectStore"), "cluster": source.name(), "systemId": system_id});
-    if let Some(prefix) = source.given("status.effective.objectStorePrefix") {
+        json!({"objectStore": source.settings.backup.object_store, "cluster": source.name(), "systemId": system_id});
+    if let Some(prefix) = source.store_prefix().filter(|prefix| !prefix.is_empty()) {
         from["objectStore"]["prefix"] = json!(prefix);
     }
-    if let Some(identity) = source.at("spec.backup.encryption").get("identitySecretRef") {
-        from["encryption"] = json!({"identitySecretRef": identity});
+    if let Some(encryption) = source.spec.backup.as_ref().and_then(|backup| backup.encryption.as_ref()) {
+        from["encryption"] = json!({"identitySecretRef": encryption.identity_secret_ref});
     }
     let mut spec = inherit::build_spec(source);
     spec["instances"] = json!(1);
     spec["deletionPolicy"] = json!(volumes::decide_policy(source));
     spec["bootstrap"] = json!({"recovery": {"from": from}});
     goal.write_into(&mut spec["bootstrap"]["recovery"]);
-    let metadata = json!({"name": name, "namespace": source.at("metadata.namespace")});
+    let metadata = json!({"name": name, "namespace": source.metadata.namespace});
     Ok(json!({"apiVersion": PGHERD, "kind": "PostgresCluster", "metadata": metadata, "spec": spec}))
 }
 
-pub(super) async fn run(session: &Session, source: &str, copy: &Value) -> Result<i32> {
-    let (name, style) = (copy.name(), session.style());
+pub(super) async fn run(session: &Session, source: &str, manifest: &Value) -> Result<i32> {
+    let wanted = Cluster::read(manifest.clone())?;
+    let (name, style) = (wanted.name(), session.style());
     let exists = || Error::Refused(format!("{name} exists. Choose another name with --into."));
     match session.api.get(CLUSTERS, name).await {
-        Ok(other) if other.at("metadata.deletionTimestamp").is_null() => return Err(exists()),
+        Ok(other) if other.metadata.deletion_timestamp.is_none() => return Err(exists()),
         Ok(_) | Err(Error::NotFound(_)) => {}
         Err(error) => return Err(error),
     }
-    let mut copy = copy.clone();
-    let may_be_only = copy.text("spec.deletionPolicy") == "Retain";
+    let mut copy = manifest.clone();
+    let may_be_only = wanted.spec.deletion_policy == Some(ClusterDeletionPolicy::Retain);
     let is_fresh = wait::limit(session, refuse_old_claims(session, name, "Choose another name with --into")).await?;
     if let Some(spec) = copy["spec"].as_object_mut().filter(|_| !is_fresh) {
         // Volumes that might be somebody else's must not go with the copy.
@@ -117,11 +122,11 @@ pub(super) async fn run(session: &Session, source: &str, copy: &Value) -> Result
     session.note_begun(name, &format!("kubectl pgherd status {name}"));
     let remove = style.command(&format!("kubectl delete pgc {name}"));
     let retry = style.command(&format!("kubectl pgherd restore {source} --into {name} --to latest"));
-    let volumes = ["data"].into_iter().chain(copy["spec"].get("walStorage").map(|_| "wal"));
+    let volumes = ["data"].into_iter().chain(wanted.spec.wal_storage.as_ref().map(|_| "wal"));
     let claims = volumes.map(|volume| format!("{volume}-{name}-0")).collect::<Vec<_>>().join(" ");
     let discard = style.command(&format!("kubectl delete pvc {claims}"));
     let discard = if may_be_only && is_fresh { format!("\n  {discard}") } else { String::new() };
-    let look = async |copy: &Value| {
+    let look = async |copy: &Cluster| {
         judge(copy, &session.now()).map_err(|why| {
             Error::Refused(format!("{why}.\n{name} stays, and keeps trying. To begin again, with a time or with latest:\n  {remove}{discard}\n  {retry}"))
         })
@@ -172,15 +177,21 @@ pub(super) fn find_old_claims<'a>(claims: &'a [Value], cluster: &str) -> Vec<&'a
     claims.iter().filter(is_old).collect()
 }
 
-pub(crate) fn judge(copy: &Value, now: &Zoned) -> std::result::Result<Step, String> {
+pub(crate) fn judge(copy: &Cluster, now: &Zoned) -> std::result::Result<Step, String> {
     // On the volumes of an earlier copy it becomes Ready with that copy's data.
     if let Some(obstacle) = [RECOVERY_SKIPPED, STALLED].iter().find_map(|type_| copy.condition(type_, "True")) {
-        return Err(obstacle.text("message").to_owned());
+        return Err(obstacle.message.clone());
     }
-    let member = &copy.at("status.members")[0];
+    let member = copy.status.members.first();
     Ok(match copy.condition(READY, "True") {
-        _ if copy.items("status.conditions").is_empty() => Step::Unanswered,
-        Some(_) => Step::Done(describe_result(copy, "spec.bootstrap.recovery", "status.recovery", now)),
+        _ if copy.status.conditions.is_empty() => Step::Unanswered,
+        Some(_) => {
+            let RecoveryStatus { source_timeline, last_transaction, differences, .. } =
+                copy.status.recovery.clone().unwrap_or_default();
+            let outcome =
+                Outcome { source_timeline, last_transaction: last_transaction.time(), differences: &differences };
+            Step::Done(describe_result(copy.name(), copy.recovery().and_then(|it| it.target.as_ref()), &outcome, now))
+        }
         None => Step::of_member(member, describe_work(member).unwrap_or_default()),
     })
 }
@@ -188,7 +199,10 @@ pub(crate) fn judge(copy: &Value, now: &Zoned) -> std::result::Result<Step, Stri
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::screens::tests::{cluster, now, set};
+    use crate::{
+        objects::tests::typed,
+        screens::tests::{cluster, now, set},
+    };
 
     #[test]
     fn a_copy_reads_the_sources_archive_and_has_none_of_its_own() {
@@ -206,8 +220,12 @@ mod tests {
             "bootstrap": {"recovery": {"from": from, "target": {"time": "1970-01-01T00:00:00Z"}, "timeline": 2}},
         });
         assert_eq!(
-            build_copy(&source, "copy", Goal { time: Some(Timestamp::UNIX_EPOCH), timeline: Some(2), position: None })
-                .unwrap()["spec"],
+            build_copy(
+                typed(&source),
+                "copy",
+                Goal { time: Some(Timestamp::UNIX_EPOCH), timeline: Some(2), position: None }
+            )
+            .unwrap()["spec"],
             expected
         );
         assert_eq!(name_copy(&"a".repeat(40), now().timestamp(), &now()), "a".repeat(35) + "-0300");
@@ -215,8 +233,9 @@ mod tests {
 
     #[test]
     fn a_copy_keeps_its_volumes_unless_its_source_is_known_to_have_the_data() {
-        let policy =
-            |source: &Value| build_copy(source, "copy", Goal::default()).unwrap()["spec"]["deletionPolicy"].clone();
+        let policy = |source: &Value| {
+            build_copy(typed(source), "copy", Goal::default()).unwrap()["spec"]["deletionPolicy"].clone()
+        };
         let down = "PrimaryAvailable=False PrimaryUnavailable";
         for (conditions, expected) in [
             (&[][..], "Delete"),
@@ -255,15 +274,29 @@ mod tests {
     fn a_copy_admits_only_the_clients_of_its_source() {
         let mut source = cluster();
         source["spec"]["networkPolicy"] = json!({"clients": []});
-        let copy = build_copy(&source, "copy", Goal::default()).unwrap();
+        let copy = build_copy(typed(&source), "copy", Goal::default()).unwrap();
         assert_eq!(copy["spec"]["networkPolicy"], json!({"clients": []}));
+    }
+
+    #[test]
+    fn a_copy_keeps_the_words_and_fields_that_the_plugin_does_not_know() {
+        let mut source = cluster();
+        source["spec"]["backup"]["objectStore"]["novel"] = json!(1);
+        source["spec"]["postgresql"] = json!({"logFormat": "Novel", "novel": 1});
+        source["spec"]["roles"] = json!([{"name": "app", "passwordPolicy": "Novel", "novel": 1}]);
+        source["spec"]["scripts"] = json!([{"name": "mask", "run": "EachCopy", "novel": 1}]);
+        let copy = build_copy(typed(&source), "copy", Goal::default()).unwrap();
+        for field in ["postgresql", "roles", "scripts"] {
+            assert_eq!(copy["spec"][field], source["spec"][field]);
+        }
+        assert_eq!(copy.at("spec.bootstrap.recovery.from.objectStore"), source.at("spec.backup.objectStore"));
     }
 
     #[test]
     fn a_copy_gets_only_the_scripts_for_copies() {
         let (mut source, mask) = (cluster(), json!({"name": "mask", "run": "EachCopy"}));
         source["spec"]["scripts"] = json!([{"name": "seed"}, mask, {"name": "grants", "run": "OnChange"}]);
-        let copy = build_copy(&source, "copy", Goal::default()).unwrap();
+        let copy = build_copy(typed(&source), "copy", Goal::default()).unwrap();
         assert_eq!(copy["spec"]["scripts"], json!([mask]));
     }
 
@@ -277,6 +310,6 @@ mod tests {
     #[test]
     fn a_ready_cluster_on_old_volumes_is_no_restore() {
         let copy = set(cluster(), "RecoverySkipped=True VolumesKept", 1, "old volumes");
-        assert_eq!(judge(&copy, &now()), Err("old volumes".into()));
+        assert_eq!(judge(typed(&copy), &now()), Err("old volumes".into()));
     }
 }

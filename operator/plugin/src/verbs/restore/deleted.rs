@@ -9,7 +9,7 @@ use crate::{
     api::{BACKUPS, CLAIMS, PGHERD},
     cli::Restore,
     error::Error,
-    json::Fields,
+    objects::{Backup, Text},
     request::Goal,
     session::Session,
 };
@@ -46,21 +46,21 @@ pub(super) async fn explain(session: &Session, call: &Restore, goal: Goal, why: 
 }
 
 /// The restorable Backups of the cluster, newest first. Those from before the target come before all others.
-fn find_usable<'a>(backups: &'a [Value], cluster: &str, goal: Goal) -> Vec<&'a Value> {
+fn find_usable<'a>(backups: &'a [Backup], cluster: &str, goal: Goal) -> Vec<&'a Backup> {
     let is_usable =
-        |backup: &&Value| backup.text("spec.clusterRef.name") == cluster && backup.at("status.restorable") == true;
-    let mut usable: Vec<&Value> = backups.iter().filter(is_usable).collect();
+        |backup: &&Backup| backup.spec.cluster_ref.name == cluster && backup.status.restorable == Some(true);
+    let mut usable: Vec<&Backup> = backups.iter().filter(is_usable).collect();
     usable.sort_by_key(|backup| {
-        let completed = backup.time("status.completedAt");
+        let completed = backup.status.completed_at.time();
         std::cmp::Reverse((goal.time.is_none_or(|target| completed <= Some(target)), completed))
     });
     usable
 }
 
 /// None if the Backup does not say where it is.
-fn build_manifest(backup: &Value, name: &str, goal: Goal) -> Option<Value> {
-    let (cluster, system_id) = (backup.text("spec.clusterRef.name"), backup.given("status.systemId")?);
-    let (scheme, path) = backup.given("status.destination")?.split_once("://")?;
+fn build_manifest(backup: &Backup, name: &str, goal: Goal) -> Option<Value> {
+    let (cluster, system_id) = (&backup.spec.cluster_ref.name, backup.status.system_id.given()?);
+    let (scheme, path) = backup.status.destination.given()?.split_once("://")?;
     let (bucket, key) = path.split_once('/')?;
     let (prefix, _) = key.rsplit_once(&format!("{cluster}/{system_id}/base/"))?;
     let mut store = json!({
@@ -73,9 +73,9 @@ fn build_manifest(backup: &Value, name: &str, goal: Goal) -> Option<Value> {
     }
     let mut recovery = json!({"from": {"cluster": cluster, "systemId": system_id, "objectStore": store}});
     goal.write_into(&mut recovery);
-    let version = backup.number("status.serverVersion")? / 10_000;
+    let version = backup.status.server_version? / 10_000;
     Some(json!({
-        "apiVersion": PGHERD, "kind": "PostgresCluster", "metadata": {"name": name, "namespace": backup.at("metadata.namespace")},
+        "apiVersion": PGHERD, "kind": "PostgresCluster", "metadata": {"name": name, "namespace": backup.metadata.namespace},
         "spec": {"version": version, "instances": 1, "storage": {"size": "SIZE"}, "bootstrap": {"recovery": recovery}},
     }))
 }
@@ -83,19 +83,20 @@ fn build_manifest(backup: &Value, name: &str, goal: Goal) -> Option<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::json::Fields;
 
-    fn backup(cluster: &str, hour: u32, system_id: &str) -> Value {
-        json!({"spec": {"clusterRef": {"name": cluster}}, "status": {
+    fn backup(cluster: &str, hour: u32, system_id: &str) -> Backup {
+        Backup::read(json!({"spec": {"clusterRef": {"name": cluster}}, "status": {
             "restorable": true, "completedAt": format!("2026-12-26T{hour}:00:00Z"), "systemId": system_id, "serverVersion": 150_004,
-            "destination": format!("s3://backups/a/b/{cluster}/{system_id}/base/id/"),
-        }})
+            "destination": format!("s3://backups/a/b/{cluster}/{system_id}/base/id/"), }})).unwrap()
     }
 
     #[test]
     fn the_manifest_leads_to_the_database_that_existed_at_the_target() {
         let backups = [backup("shop", 10, "7"), backup("blog", 11, "8"), backup("shop", 12, "9")];
         let goal = Goal { time: "2026-12-26T11:30:00Z".parse().ok(), ..Goal::default() };
-        assert_eq!(find_usable(&backups, "shop", Goal { time: None, ..goal }), [&backups[2], &backups[0]]);
+        let newest_first = find_usable(&backups, "shop", Goal { time: None, ..goal });
+        assert_eq!(Vec::from_iter(newest_first.iter().map(|it| it.status.system_id.text())), ["9", "7"]);
         let manifest = build_manifest(find_usable(&backups, "shop", goal)[0], "copy", goal).unwrap();
         let from = manifest.at("spec.bootstrap.recovery.from");
         assert_eq!(

@@ -1,16 +1,21 @@
 //! A restore of the cluster itself, by `spec.restore`.
 
 use jiff::Zoned;
-use pgherd_crds::v1alpha1::conditions::{FAILOVER_BLOCKED, STALLED};
-use serde_json::Value;
+use pgherd_crds::{
+    Reason,
+    v1alpha1::{
+        conditions::{FAILOVER_BLOCKED, STALLED},
+        postgres_cluster::{RestorePhase, RestoreStatus},
+    },
+};
 
-use super::describe_result;
+use super::{Outcome, describe_result};
 use crate::{
     api::CLUSTERS,
     cli::Change,
     diagnosis::{State, find_state},
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     request::{Goal, Request},
     screens::members::describe_work,
     session::Session,
@@ -19,7 +24,7 @@ use crate::{
     wait::{self, Step},
 };
 
-pub(super) async fn run(session: &Session, change: &Change, cluster: &Value, goal: Goal) -> Result<i32> {
+pub(super) async fn run(session: &Session, change: &Change, cluster: &Cluster, goal: Goal) -> Result<i32> {
     let (name, now) = (cluster.name(), session.now());
     let id = now.timestamp().strftime("%Y%m%dT%H%M%S%.3fZ").to_string();
     let request = Request::Restore { id: id.clone(), goal };
@@ -46,35 +51,39 @@ pub(super) async fn run(session: &Session, change: &Change, cluster: &Value, goa
     };
     terminal::confirm_loss(change, &effect).await?;
     session.submit(cluster, &request).await?;
-    let look = async |cluster: &Value| judge(cluster, &id, &session.now());
+    let look = async |cluster: &Cluster| judge(cluster, &id, &session.now());
     session.finish(&wait::follow(session, CLUSTERS, name, look).await?)
 }
 
-fn judge(cluster: &Value, id: &str, now: &Zoned) -> Result<Step> {
-    let restore = cluster.at("status.restore");
-    if restore["id"] != id {
-        let invalid = cluster.condition(STALLED, "True").filter(|stalled| stalled["reason"] == "InvalidSpec");
+fn judge(cluster: &Cluster, id: &str, now: &Zoned) -> Result<Step> {
+    let Some(restore) = cluster.status.restore.as_ref().filter(|restore| restore.id == id) else {
+        let invalid = cluster.condition(STALLED, "True").filter(|stalled| stalled.reason == Reason::InvalidSpec);
         return match invalid {
-            _ if cluster.text("spec.restore.id") != id => {
+            _ if cluster.spec.restore.as_ref().is_none_or(|asked| asked.id != id) => {
                 Err(Error::Failed("spec.restore was changed meanwhile.".into()))
             }
-            Some(invalid) => Err(Error::Refused(invalid.text("message").to_owned())),
+            Some(invalid) => Err(Error::Refused(invalid.message.clone())),
             None => Ok(Step::Unanswered),
         };
-    }
-    match restore.text("phase") {
-        "Refused" | "Ignored" => Err(Error::Refused(restore.text("message").to_owned())),
-        "Failed" => Err(Error::Failed(format!("The restore has failed: {}", restore.text("message")))),
-        "Completed" if find_state(cluster) == State::Writes => {
-            Ok(Step::Done(describe_result(cluster, "spec.restore", "status.restore", now)))
-        }
-        "Completed" => Ok(Step::Going("waiting until commits work".to_owned())),
+    };
+    match &restore.phase {
+        RestorePhase::Refused | RestorePhase::Ignored => Err(Error::Refused(restore.message.text().to_owned())),
+        RestorePhase::Failed => Err(Error::Failed(format!("The restore has failed: {}", restore.message.text()))),
+        RestorePhase::Completed if find_state(cluster) == State::Writes => Ok(Step::Done(describe_end(cluster, now))),
+        RestorePhase::Completed => Ok(Step::Going("waiting until commits work".to_owned())),
         phase => {
-            let general = restore.given("message").map_or_else(|| phase.to_lowercase(), String::from);
-            let member = cluster.member(restore.text("pod"));
+            let general = restore.message.given().map_or_else(|| phase.as_str().to_lowercase(), String::from);
+            let member = cluster.member(restore.pod.text());
             Ok(Step::of_member(member, describe_work(member).unwrap_or(general)))
         }
     }
+}
+
+pub(super) fn describe_end(cluster: &Cluster, now: &Zoned) -> String {
+    let RestoreStatus { source_timeline, last_transaction, differences, .. } =
+        cluster.status.restore.clone().unwrap_or_default();
+    let outcome = Outcome { source_timeline, last_transaction: last_transaction.time(), differences: &differences };
+    describe_result(cluster.name(), cluster.spec.restore.as_ref().and_then(|it| it.target.as_ref()), &outcome, now)
 }
 
 #[cfg(test)]
@@ -82,16 +91,22 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::screens::tests::{cluster, now, with};
+    use crate::{
+        objects::tests::typed,
+        screens::tests::{cluster, now, with},
+    };
 
     #[test]
     fn only_the_answer_to_our_id_counts() {
         let mut cluster = with(cluster(), json!({"restore": {"id": "a", "phase": "Completed"}}));
         cluster["spec"]["restore"] = json!({"id": "a", "target": {"time": "2026-12-18T01:50:53Z"}});
-        assert_eq!(judge(&cluster, "a", &now()).unwrap(), Step::Done("old has what was committed by 02:50:53".into()));
+        assert_eq!(
+            judge(typed(&cluster), "a", &now()).unwrap(),
+            Step::Done("old has what was committed by 02:50:53".into())
+        );
         cluster["spec"]["restore"]["id"] = json!("b");
-        assert_eq!(judge(&cluster, "b", &now()).unwrap(), Step::Unanswered);
+        assert_eq!(judge(typed(&cluster), "b", &now()).unwrap(), Step::Unanswered);
         cluster["status"]["restore"] = json!({"id": "b", "phase": "Failed", "message": "no such key"});
-        assert_eq!(judge(&cluster, "b", &now()).unwrap_err().to_string(), "The restore has failed: no such key");
+        assert_eq!(judge(typed(&cluster), "b", &now()).unwrap_err().to_string(), "The restore has failed: no such key");
     }
 }

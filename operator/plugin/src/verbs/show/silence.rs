@@ -11,6 +11,7 @@ use crate::{
     diagnosis::{State, find_state},
     error::{Error, Result},
     json::Fields,
+    objects::{Cluster, Text},
     session::Session,
 };
 
@@ -30,13 +31,13 @@ enum Hold {
 }
 
 /// Whether the status says that the cluster takes writes, although its primary does not renew the Lease. False for a user who may not read Leases.
-pub(super) async fn is_primary_silent(session: &Session, cluster: &Value) -> Result<bool> {
+pub(super) async fn is_primary_silent(session: &Session, cluster: &Cluster) -> Result<bool> {
     if find_state(cluster) != State::Writes {
         return Ok(false);
     }
     let read_hold = async || match session.api.get(LEASES, cluster.name()).await {
         Err(Error::Forbidden(_) | Error::NotFound(_)) => Ok(Hold::Unknown),
-        outcome => outcome.map(|lease| find_hold(&lease, cluster.text("status.primary"))),
+        outcome => outcome.map(|lease| find_hold(&lease, cluster.status.primary.text())),
     };
     // The time is read first, so that a slow answer can't make the renewal look older.
     let now = session.api.time().await?;

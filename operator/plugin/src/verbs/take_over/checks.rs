@@ -3,21 +3,24 @@
 use jiff::{Timestamp, Zoned};
 use pgherd_crds::{
     Reason,
-    v1alpha1::conditions::{READY, STALLED, STANDBY},
+    v1alpha1::{
+        conditions::{READY, STALLED, STANDBY},
+        postgres_cluster::StandbyPhase,
+        shared::ObjectStore,
+    },
 };
-use serde_json::Value;
 
 use crate::{
     diagnosis::is_standby,
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     request::{Demand, PROMOTE, Request},
     screens::describe_progress,
 };
 
-pub(super) fn check_standby(standby: &Value) -> Result<()> {
+pub(super) fn check_standby(standby: &Cluster) -> Result<()> {
     let name = standby.name();
-    if standby.text("status.standby.phase") == "Promoted" {
+    if standby.standby().phase == StandbyPhase::Promoted {
         return Err(Error::Refused(format!("{name} has been promoted already.")));
     }
     if !is_standby(standby) {
@@ -25,23 +28,20 @@ pub(super) fn check_standby(standby: &Value) -> Result<()> {
             "{name} is no standby. Run this command for the standby, not for its source."
         )));
     }
-    if let Some(stall) =
-        standby.condition(STALLED, "True").filter(|stall| stall["reason"] == Reason::PromotedData.as_str())
-    {
-        return Err(Error::Refused(stall.text("message").to_owned()));
+    if let Some(stall) = standby.condition(STALLED, "True").filter(|stall| stall.reason == Reason::PromotedData) {
+        return Err(Error::Refused(stall.message.clone()));
     }
     Request::Promote(Demand::Reached(find_reached(standby)?)).check(standby)
 }
 
-pub(super) fn find_reached(standby: &Value) -> Result<Timestamp> {
+pub(super) fn find_reached(standby: &Cluster) -> Result<Timestamp> {
     let why = || format!("{} has no data yet. Wait until it is Ready.", standby.name());
-    standby.time("status.standby.reachedTime").ok_or_else(|| Error::Refused(why()))
+    standby.standby().reached_time.time().ok_or_else(|| Error::Refused(why()))
 }
 
-pub(super) fn describe_reached(standby: &Value, now: &Zoned) -> String {
-    let trouble = standby
-        .condition(STANDBY, "False")
-        .map(|it| format!(" It does not follow its source: {}.", it.text("message")));
+pub(super) fn describe_reached(standby: &Cluster, now: &Zoned) -> String {
+    let trouble =
+        standby.condition(STANDBY, "False").map(|it| format!(" It does not follow its source: {}.", it.message));
     format!(
         "{} has {}.{}",
         standby.name(),
@@ -51,13 +51,13 @@ pub(super) fn describe_reached(standby: &Value, now: &Zoned) -> String {
 }
 
 /// A retirement can't be undone, so the source is stopped only if this standby can take its token at once.
-pub(super) fn check_pair(source: &Value, standby: &Value) -> Result<()> {
-    let (name, place) = (standby.name(), format!("{}/{}", source.text("metadata.namespace"), source.name()));
-    let followed = Archive::of(standby, "spec.bootstrap.recovery.from.objectStore");
-    let (first, mirror) =
-        (Archive::of(source, "spec.backup.objectStore"), Archive::of(source, "spec.backup.mirror.objectStore"));
+pub(super) fn check_pair(source: &Cluster, standby: &Cluster) -> Result<()> {
+    let (name, place) = (standby.name(), format!("{}/{}", source.namespace(), source.name()));
+    let followed = Archive::of(standby, standby.recovery().and_then(|it| it.from.object_store.as_ref()));
+    let mirror = source.spec.backup.as_ref().and_then(|it| Some(&it.mirror.as_ref()?.object_store));
+    let (first, mirror) = (Archive::of(source, source.store()), Archive::of(source, mirror));
     let trouble = [STANDBY, READY].into_iter().find(|type_| standby.condition(type_, "True").is_none());
-    let why = if source.given("status.systemId") != standby.given("status.standby.systemId") || is_standby(source) {
+    let why = if source.status.system_id.given() != standby.standby().system_id.given() || is_standby(source) {
         format!("{name} does not follow the database of {place}. Correct --from-context or --from-namespace.")
     } else if followed == mirror && followed != first {
         format!(
@@ -69,7 +69,7 @@ pub(super) fn check_pair(source: &Value, standby: &Value) -> Result<()> {
             "{name} follows {}/{}, but {place} archives to {}/{}. Correct spec.bootstrap.recovery.from, or name the right source.",
             followed.bucket, followed.prefix, first.bucket, first.prefix
         )
-    } else if !standby.at(PROMOTE).is_null() {
+    } else if standby.promote().is_some() {
         format!("{name} has another promotion waiting. Remove {PROMOTE} first.")
     } else if let Some(type_) = trouble {
         format!(
@@ -82,7 +82,7 @@ pub(super) fn check_pair(source: &Value, standby: &Value) -> Result<()> {
 }
 
 /// Where an archive is. Two regions may know one store under two endpoints.
-#[derive(PartialEq, Eq)]
+#[derive(Default, PartialEq, Eq)]
 struct Archive<'a> {
     endpoint: &'a str,
     bucket: &'a str,
@@ -90,19 +90,21 @@ struct Archive<'a> {
 }
 
 impl<'a> Archive<'a> {
-    fn of(cluster: &'a Value, path: &str) -> Self {
-        let store = cluster.at(path);
-        let prefix = store["prefix"].as_str().unwrap_or(cluster.text("metadata.namespace"));
-        Self { endpoint: store.text("endpoint"), bucket: store.text("bucket"), prefix: prefix.trim_matches('/') }
+    fn of(cluster: &'a Cluster, store: Option<&'a ObjectStore>) -> Self {
+        let Some(ObjectStore { endpoint, bucket, prefix, .. }) = store else { return Self::default() };
+        Self { endpoint, bucket, prefix: prefix.as_deref().unwrap_or(cluster.namespace()).trim_matches('/') }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
-    use crate::screens::tests::{cluster, set, standby, with};
+    use crate::{
+        objects::tests::typed,
+        screens::tests::{cluster, set, standby, with},
+    };
 
     fn source() -> Value {
         let mut source = with(cluster(), json!({"systemId": "7"}));
@@ -113,8 +115,9 @@ mod tests {
 
     #[test]
     fn a_source_is_retired_only_for_a_healthy_standby_of_its_own_archive() {
-        check_pair(&source(), &standby()).unwrap();
-        let refusal = |source: &Value, standby: &Value| check_pair(source, standby).unwrap_err().to_string();
+        check_pair(typed(&source()), typed(&standby())).unwrap();
+        let refusal =
+            |source: &Value, standby: &Value| check_pair(typed(source), typed(standby)).unwrap_err().to_string();
 
         assert!(
             refusal(&with(source(), json!({"systemId": "8"})), &standby()).contains("does not follow the database")
@@ -133,7 +136,7 @@ mod tests {
 
     #[test]
     fn only_a_running_standby_with_data_is_promoted() {
-        check_standby(&standby()).unwrap();
+        check_standby(typed(&standby())).unwrap();
         let mut stopped = standby();
         stopped["spec"]["instances"] = json!(0);
         for (cluster, words) in [
@@ -143,7 +146,7 @@ mod tests {
             (stopped, "is stopped"),
             (set(standby(), "Stalled=True PromotedData", 0, "it was promoted before"), "promoted before"),
         ] {
-            assert!(check_standby(&cluster).unwrap_err().to_string().contains(words), "{words}");
+            assert!(check_standby(typed(&cluster)).unwrap_err().to_string().contains(words), "{words}");
         }
     }
 }

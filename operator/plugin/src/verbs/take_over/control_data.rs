@@ -3,21 +3,20 @@
 use std::path::Path;
 
 use pgherd_core::postgres::shutdown::Shutdown;
-use serde_json::Value;
 
 use crate::{
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     request::Demand,
     verbs::files::read_text,
 };
 
-pub(super) fn follows_server(standby: &Value) -> bool {
-    standby.given("spec.bootstrap.recovery.from.connectionSecretRef.name").is_some()
+pub(super) fn follows_server(standby: &Cluster) -> bool {
+    standby.spec.source_server_secret().is_some()
 }
 
 /// Without a file, nothing is promoted: the source probably still takes writes.
-pub(super) fn read_demand(standby: &Value, file: Option<&Path>) -> Result<Demand> {
+pub(super) fn read_demand(standby: &Cluster, file: Option<&Path>) -> Result<Demand> {
     let name = standby.name();
     if !follows_server(standby) {
         return Err(Error::WrongCall(format!(
@@ -28,7 +27,7 @@ pub(super) fn read_demand(standby: &Value, file: Option<&Path>) -> Result<Demand
         return Err(Error::WrongCall(format!(
             "{name} follows a running server. Stop that server, and give the output of its pg_controldata with --control-data. If the server \
              is lost, accept the loss of its last commits with --reached {}.",
-            standby.text("status.standby.reachedTime")
+            standby.standby().reached_time.text()
         )));
     };
     let text = read_text(file).map_err(|error| Error::Io(format!("read {}", file.display()), error))?;

@@ -5,7 +5,6 @@ use pgherd_crds::{
     Reason,
     v1alpha1::conditions::{READY_TO_TAKE_OVER, STALLED, STANDBY},
 };
-use serde_json::Value;
 
 use super::{connect_source, control_data::follows_server};
 use crate::{
@@ -13,7 +12,7 @@ use crate::{
     cli::TakeOver,
     diagnosis::{is_standby, is_unread},
     error::{Error, FIND_OPERATOR, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     request::{Demand, Request},
     session::Session,
     terminal,
@@ -45,7 +44,7 @@ impl Findings {
     }
 }
 
-pub(super) async fn observe_findings(session: &Session, call: &TakeOver, standby: &Value) -> Findings {
+pub(super) async fn observe_findings(session: &Session, call: &TakeOver, standby: &Cluster) -> Findings {
     if !is_standby(standby) {
         return Findings::default();
     }
@@ -63,20 +62,26 @@ pub(super) async fn observe_findings(session: &Session, call: &TakeOver, standby
     findings
 }
 
-async fn observe_source(session: &Session, call: &TakeOver, standby: &Value, findings: &mut Findings) -> Result<()> {
+async fn observe_source(session: &Session, call: &TakeOver, standby: &Cluster, findings: &mut Findings) -> Result<()> {
     let at_source = connect_source(session, call).await?;
-    let source = at_source.api.get(CLUSTERS, standby.text("spec.bootstrap.recovery.from.cluster")).await?;
-    if source.given("status.handover").is_none() {
+    let source = at_source.api.get(CLUSTERS, standby.source()).await?;
+    if source.status.handover.given().is_none() {
         try_request(&at_source, call, &source, &Request::Retire { instances: 0 }, findings).await;
     }
     Ok(())
 }
 
 /// Asks for the sync, the user's right, and the verdict of all admission rules.
-async fn try_request(session: &Session, call: &TakeOver, cluster: &Value, request: &Request, findings: &mut Findings) {
+async fn try_request(
+    session: &Session,
+    call: &TakeOver,
+    cluster: &Cluster,
+    request: &Request,
+    findings: &mut Findings,
+) {
     if call.sync_suspended {
-        findings.add(require_suspended(session, call.sync_context.as_deref(), cluster).await);
-    } else if let Some(tool) = find_gitops(cluster) {
+        findings.add(require_suspended(session, call.sync_context.as_deref(), &cluster.json).await);
+    } else if let Some(tool) = find_gitops(&cluster.json) {
         findings.refusals.push(format!(
             "{tool} manages {}, so take-over would only print a patch, and writes would pause until that is synced. Suspend the \
              sync, and add --sync-suspended",
@@ -84,13 +89,13 @@ async fn try_request(session: &Session, call: &TakeOver, cluster: &Value, reques
         ));
     }
     findings.add(match session.api.require("patch", CLUSTERS, cluster.name()).await {
-        Ok(()) => session.api.require_admission(Write::Merge(&request.build_patch(cluster)), cluster).await,
+        Ok(()) => session.api.require_admission(Write::Merge(&request.build_patch(cluster)), &cluster.json).await,
         refused => refused,
     });
 }
 
 /// Reads the status. A forced promotion passes over the readiness, so that gives only notes then.
-pub(in crate::verbs) fn judge_standby(standby: &Value, is_forced: bool) -> Findings {
+pub(in crate::verbs) fn judge_standby(standby: &Cluster, is_forced: bool) -> Findings {
     let (name, mut findings, mut unready) = (standby.name(), Findings::default(), Vec::new());
     if is_unread(standby) {
         findings
@@ -98,26 +103,25 @@ pub(in crate::verbs) fn judge_standby(standby: &Value, is_forced: bool) -> Findi
             .push(format!("no operator has read the present spec of {name}. Look for it: {FIND_OPERATOR}"));
     }
     let stops = [Reason::InvalidSpec, Reason::LeaseLeftOver].map(Reason::as_str);
-    let stall = standby.condition(STALLED, "True").filter(|stall| stops.contains(&stall.text("reason")));
-    findings.refusals.extend(stall.map(|stall| format!("{name} is stalled: {}", stall.text("message"))));
+    let stall = standby.condition(STALLED, "True").filter(|stall| stops.contains(&stall.reason.as_str()));
+    findings.refusals.extend(stall.map(|stall| format!("{name} is stalled: {}", stall.message)));
     if let Some(trouble) = standby.condition(STANDBY, "False") {
-        let text = format!("{name} does not follow its source: {}", trouble.text("message"));
+        let text = format!("{name} does not follow its source: {}", trouble.message);
         // The source is unreachable once the user has stopped it.
-        let is_expected = trouble["reason"] == Reason::SourceUnreachable.as_str() || !follows_server(standby);
+        let is_expected = trouble.reason == Reason::SourceUnreachable || !follows_server(standby);
         if is_expected { &mut findings.notes } else { &mut unready }.push(text);
     }
     if follows_server(standby) && standby.condition(READY_TO_TAKE_OVER, "True").is_none() {
         let found = ["False", "Unknown"].iter().find_map(|status| standby.condition(READY_TO_TAKE_OVER, status));
-        let why = found.map_or("its status does not say why", |condition| condition.text("message"));
+        let why = found.map_or("its status does not say why", |condition| condition.message.as_str());
         unready.push(format!("{name} is not ready to take over: {why}"));
     }
-    let certain = standby.items("status.standby.lockouts").iter().filter(|lockout| lockout["cause"] != "MaybeTls");
-    unready.extend(certain.map(|lockout| lockout.text("message").to_owned()));
-    let differences =
-        ["status.standby.differences", "status.standby.wayBack.obstacles"].map(|path| standby.items(path));
-    for text in differences.into_iter().flatten().filter_map(Value::as_str) {
+    let certain = standby.standby().lockouts.iter().filter(|lockout| lockout.is_certain());
+    unready.extend(certain.map(|lockout| lockout.message.clone()));
+    let obstacles = standby.standby().way_back.iter().flat_map(|way| &way.obstacles);
+    for text in standby.standby().differences.iter().chain(obstacles) {
         if !unready.iter().chain(&findings.notes).any(|known| known == text) {
-            findings.notes.push(text.to_owned());
+            findings.notes.push(text.clone());
         }
     }
     if is_forced { &mut findings.notes } else { &mut findings.refusals }.extend(unready);
@@ -125,8 +129,8 @@ pub(in crate::verbs) fn judge_standby(standby: &Value, is_forced: bool) -> Findi
 }
 
 /// In a dry run, reports control data that the operator would refuse.
-pub(super) fn check_control_data(call: &TakeOver, standby: &Value, demand: &Demand) -> Result<()> {
-    let (Demand::ControlData(text), Some(own)) = (demand, standby.given("status.standby.systemId")) else {
+pub(super) fn check_control_data(call: &TakeOver, standby: &Cluster, demand: &Demand) -> Result<()> {
+    let (Demand::ControlData(text), Some(own)) = (demand, standby.standby().system_id.given()) else {
         return Ok(());
     };
     if !call.change.dry_run || text.parse::<Shutdown>().is_ok_and(|stop| stop.system_id == own) {
@@ -142,10 +146,13 @@ pub(super) fn check_control_data(call: &TakeOver, standby: &Value, demand: &Dema
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
-    use crate::screens::tests::{set, standby};
+    use crate::{
+        objects::tests::typed,
+        screens::tests::{set, standby},
+    };
 
     fn follower() -> Value {
         let mut follower = set(standby(), "ReadyToTakeOver=True ReadyToTakeOver", 0, "");
@@ -156,7 +163,7 @@ mod tests {
     #[test]
     fn a_standby_that_is_ready_has_no_findings() {
         assert_eq!(
-            [standby(), follower()].map(|it| judge_standby(&it, false)),
+            [standby(), follower()].map(|it| judge_standby(typed(&it), false)),
             [Findings::default(), Findings::default()]
         );
     }
@@ -168,9 +175,9 @@ mod tests {
         blocked["status"]["standby"]["lockouts"] = lockouts;
         blocked["status"]["standby"]["differences"] = json!(["app", "perhaps"]);
         blocked["status"]["standby"]["wayBack"] = json!({"obstacles": ["raise max_wal_senders"]});
-        let findings = judge_standby(&blocked, false);
+        let findings = judge_standby(typed(&blocked), false);
         assert_eq!(findings.refusals, ["old is not ready to take over: the image lacks postgis", "app"]);
         assert_eq!(findings.notes, ["perhaps", "raise max_wal_senders"]);
-        assert_eq!(judge_standby(&blocked, true).refusals, [""; 0]);
+        assert_eq!(judge_standby(typed(&blocked), true).refusals, [""; 0]);
     }
 }

@@ -3,33 +3,35 @@
 use jiff::Zoned;
 use pgherd_crds::{
     Reason,
-    v1alpha1::conditions::{READY, STALLED},
+    v1alpha1::{
+        conditions::{READY, STALLED},
+        shared::Condition,
+    },
 };
-use serde_json::Value;
 
 use crate::{
     diagnosis::{State, find_state, is_unread},
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     request::Demand,
     time,
     wait::Step,
 };
 
-pub(super) fn judge_retirement(source: &Value) -> Result<Step> {
-    if source.given("status.handover").is_some() {
+pub(super) fn judge_retirement(source: &Cluster) -> Result<Step> {
+    if source.status.handover.given().is_some() {
         return Ok(Step::Done("the source is retired".to_owned()));
     }
-    if source.at("spec.retired") != true {
+    if source.spec.retired != Some(true) {
         return Err(Error::Failed("spec.retired of the source was removed meanwhile.".to_owned()));
     }
     judge_unfinished(source, Reason::RetirementBlocked)
 }
 
-pub(in crate::verbs) fn judge_promotion(standby: &Value, demand: &Demand, now: &Zoned) -> Result<Step> {
+pub(in crate::verbs) fn judge_promotion(standby: &Cluster, demand: &Demand, now: &Zoned) -> Result<Step> {
     let name = standby.name();
-    match (standby.given("status.systemId"), find_state(standby)) {
-        (Some(_), State::Writes) => Ok(Step::Done(match (demand, standby.time("status.standby.reachedTime")) {
+    match (standby.status.system_id.given(), find_state(standby)) {
+        (Some(_), State::Writes) => Ok(Step::Done(match (demand, standby.standby().reached_time.time()) {
             (Demand::Reached(_), Some(time)) => {
                 format!("{name} takes writes, and has what was committed by {}", time::second(time, now))
             }
@@ -42,16 +44,18 @@ pub(in crate::verbs) fn judge_promotion(standby: &Value, demand: &Demand, now: &
 }
 
 /// Only a status about the present spec counts. `refusal` is the stall that ends the wait.
-fn judge_unfinished(cluster: &Value, refusal: Reason) -> Result<Step> {
+fn judge_unfinished(cluster: &Cluster, refusal: Reason) -> Result<Step> {
     if is_unread(cluster) {
         return Ok(Step::Unanswered);
     }
-    let ends_wait = |stall: &&Value| {
-        [refusal, Reason::InvalidSpec, Reason::LeaseLeftOver].iter().any(|reason| stall["reason"] == reason.as_str())
+    let ends_wait = |stall: &&Condition| {
+        [refusal, Reason::InvalidSpec, Reason::LeaseLeftOver].iter().any(|reason| stall.reason == *reason)
     };
     match cluster.condition(STALLED, "True").filter(ends_wait) {
-        Some(stall) => Err(Error::Refused(stall.text("message").to_owned())),
-        None => Ok(Step::Going(cluster.condition(READY, "False").map_or("", |ready| ready.text("message")).to_owned())),
+        Some(stall) => Err(Error::Refused(stall.message.clone())),
+        None => {
+            Ok(Step::Going(cluster.condition(READY, "False").map_or("", |ready| ready.message.as_str()).to_owned()))
+        }
     }
 }
 
@@ -60,24 +64,36 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::screens::tests::{cluster, now, set, standby, with};
+    use crate::{
+        objects::tests::typed,
+        screens::tests::{cluster, now, set, standby, with},
+    };
 
     #[test]
     fn a_refusal_of_an_earlier_token_is_not_taken_for_ours() {
         let demand = Demand::Handover("pgherd1-A".to_owned());
         let mut refused = set(standby(), "Stalled=True PromotionRefused", 0, "the token is stale");
         refused["spec"]["bootstrap"]["recovery"]["target"]["standby"] = json!({"promote": {"handover": "pgherd1-A"}});
-        assert_eq!(judge_promotion(&refused, &demand, &now()).unwrap_err().to_string(), "Refused: the token is stale");
+        assert_eq!(
+            judge_promotion(typed(&refused), &demand, &now()).unwrap_err().to_string(),
+            "Refused: the token is stale"
+        );
         refused["metadata"]["generation"] = json!(99);
-        assert_eq!(judge_promotion(&refused, &demand, &now()).unwrap(), Step::Unanswered);
-        assert_eq!(judge_promotion(&cluster(), &demand, &now()).unwrap(), Step::Done("old takes writes".to_owned()));
+        assert_eq!(judge_promotion(typed(&refused), &demand, &now()).unwrap(), Step::Unanswered);
+        assert_eq!(
+            judge_promotion(typed(&cluster()), &demand, &now()).unwrap(),
+            Step::Done("old takes writes".to_owned())
+        );
     }
 
     #[test]
     fn a_retirement_ends_with_its_token_or_with_its_obstacle() {
         let mut retiring = set(cluster(), "Stalled=True RetirementBlocked", 0, "WAL is not archived");
         retiring["spec"]["retired"] = json!(true);
-        assert_eq!(judge_retirement(&retiring).unwrap_err().exit_code(), 5);
-        assert!(matches!(judge_retirement(&with(retiring, json!({"handover": "pgherd1-A"}))), Ok(Step::Done(_))));
+        assert_eq!(judge_retirement(typed(&retiring)).unwrap_err().exit_code(), 5);
+        assert!(matches!(
+            judge_retirement(typed(&with(retiring, json!({"handover": "pgherd1-A"})))),
+            Ok(Step::Done(_))
+        ));
     }
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures::future::join_all;
-use serde_json::Value;
+use pgherd_crds::v1alpha1::postgres_cluster::MemberStatus;
 
 use crate::{
     api::CLUSTERS,
@@ -15,6 +15,7 @@ use crate::{
     error::{Error, Result},
     exec::{Instance, PROGRAM, Server, describe_failure, failed_to_run},
     json::Fields,
+    objects::{Cluster, Text},
     session::Session,
     terminal,
     wait::{self, Step},
@@ -31,9 +32,9 @@ const WRITE: &str = "SET synchronous_commit = local;
 /// Waits until the standby has replayed the source's newest WAL. `primary` is the source's, if the user may run SQL there.
 pub(super) async fn prove_replay(
     session: &Session,
-    source: &Value,
+    source: &Cluster,
     primary: Option<Instance<'_>>,
-    standby: &Value,
+    standby: &Cluster,
 ) -> Result<()> {
     let proof = async { await_replay(session, source, standby.name(), find_goal(source, primary).await?).await };
     tokio::select! {
@@ -43,13 +44,13 @@ pub(super) async fn prove_replay(
 }
 
 /// An idle standby asks its store seldom, so its instances are told that WAL is coming. This only saves time, so the proof never waits for it.
-async fn announce_wal(session: &Session, standby: &Value) -> Infallible {
-    let tell = async |member: &Value| {
-        let program = Instance { session, pod: member.text("pod") }.start(&[PROGRAM, "expect-wal"], None)?;
+async fn announce_wal(session: &Session, standby: &Cluster) -> Infallible {
+    let tell = async |member: &MemberStatus| {
+        let program = Instance { session, pod: &member.pod }.start(&[PROGRAM, "expect-wal"], None)?;
         let output = program.wait_with_output().await.map_err(failed_to_run)?;
         if output.status.success() { Ok(()) } else { Err(Error::Failed(describe_failure(&output))) }
     };
-    let answers = join_all(standby.items("status.members").iter().map(tell)).await;
+    let answers = join_all(standby.status.members.iter().map(tell)).await;
     // The status shows the instance that is furthest ahead, so one instance is enough.
     if !answers.iter().any(Result::is_ok)
         && let Some(Err(error)) = answers.first()
@@ -61,19 +62,19 @@ async fn announce_wal(session: &Session, standby: &Value) -> Infallible {
 }
 
 /// The position that the standby must pass. If the user may not run SQL on the primary, it is the last one that the source has archived.
-async fn find_goal(source: &Value, primary: Option<Instance<'_>>) -> Result<Position> {
+async fn find_goal(source: &Cluster, primary: Option<Instance<'_>>) -> Result<Position> {
     let goal = match primary {
         Some(primary) => Position::parse(primary.query("postgres", WRITE, &[]).await?.text("lsn")),
-        None => Position::parse(source.text("status.backup.latestLsn")),
+        None => source.status.backup.as_ref().and_then(|window| Position::parse(window.latest_lsn.text())),
     };
     let name = source.name();
     goal.ok_or_else(|| Error::Refused(format!("the source {name} does not show how far its archive reaches, so it keeps serving. Run kubectl pgherd explain {name} there.")))
 }
 
 /// Waits until the standby has replayed the source's WAL at `goal`.
-async fn await_replay(session: &Session, source: &Value, standby: &str, goal: Position) -> Result<()> {
+async fn await_replay(session: &Session, source: &Cluster, standby: &str, goal: Position) -> Result<()> {
     let (mut position, mut since) = (None, Instant::now());
-    let judge = async |standby: &Value| {
+    let judge = async |standby: &Cluster| {
         if find_position(standby) != position {
             (position, since) = (find_position(standby), Instant::now());
         }
@@ -82,14 +83,14 @@ async fn await_replay(session: &Session, source: &Value, standby: &str, goal: Po
     wait::follow(session, CLUSTERS, standby, judge).await.map(drop)
 }
 
-fn find_position(standby: &Value) -> Option<Position> {
-    Position::parse(standby.text("status.standby.reachedLsn"))
+fn find_position(standby: &Cluster) -> Option<Position> {
+    Position::parse(standby.standby().reached_lsn.text())
 }
 
-fn judge_replay(source: &Value, standby: &Value, goal: Position, standstill: Duration) -> Result<Step> {
+fn judge_replay(source: &Cluster, standby: &Cluster, goal: Position, standstill: Duration) -> Result<Step> {
     let name = standby.name();
     // After a restore in place, the abandoned timeline has higher positions than the source.
-    let is_on_timeline = standby.number("status.standby.timeline") == source.number("status.timeline");
+    let is_on_timeline = standby.standby().timeline == source.status.timeline;
     if is_on_timeline && find_position(standby) > Some(goal) {
         return Ok(Step::Done(format!("{name} has the source's newest WAL")));
     }
@@ -107,14 +108,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn only_a_standby_that_passes_the_goal_on_the_timeline_of_its_source_is_proven() {
         let judge = |timeline: u32, lsn: &str, standstill| {
             let standby = json!({"status": {"standby": {"timeline": timeline, "reachedLsn": lsn}}});
             judge_replay(
-                &json!({"status": {"timeline": 2}}),
-                &standby,
+                typed(&json!({"status": {"timeline": 2}})),
+                typed(&standby),
                 Position::parse("0/9000028").unwrap(),
                 standstill,
             )

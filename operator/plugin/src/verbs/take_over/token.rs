@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::{
     api::Api,
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     session::update,
 };
 
@@ -20,17 +20,17 @@ pub(super) enum Stage {
 }
 
 /// Fails if the token is another standby's. Of two calls at the same time, only one succeeds.
-pub(super) async fn note_token(api: &Api, source: &str, standby: &Value, stage: Stage) -> Result<()> {
+pub(super) async fn note_token(api: &Api, source: &str, standby: &Cluster, stage: Stage) -> Result<()> {
     update(api, source, |source| build_note(source, standby, stage).map(Some)).await.map(drop)
 }
 
 /// The note as a merge patch of the source.
-pub(super) fn build_note(source: &Value, standby: &Value, stage: Stage) -> Result<Value> {
+pub(super) fn build_note(source: &Cluster, standby: &Cluster, stage: Stage) -> Result<Value> {
     let not_retired = || Error::Refused(format!("the source {} is no longer retired.", source.name()));
-    let token = source.given("status.handover").ok_or_else(not_retired)?.to_owned();
-    let name = format!("{}/{}", standby.text("metadata.namespace"), standby.name());
-    let identity = format!("{name} ({})", standby.text("metadata.uid"));
-    let known = source.at("metadata.annotations")[keys::HANDOVER].as_str().map(str::parse::<HandoverNote>).transpose();
+    let token = source.status.handover.given().ok_or_else(not_retired)?.to_owned();
+    let name = format!("{}/{}", standby.namespace(), standby.name());
+    let identity = format!("{name} ({})", standby.metadata.uid.text());
+    let known = source.annotation(keys::HANDOVER).map(str::parse::<HandoverNote>).transpose();
     let known = known
         .map_err(|error| Error::Refused(format!("the source's annotation {} is damaged: {error}", keys::HANDOVER)))?;
     let known = known.filter(|note| note.token == token).unwrap_or_default();
@@ -57,6 +57,7 @@ pub(super) fn build_note(source: &Value, standby: &Value, stage: Stage) -> Resul
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn a_token_goes_to_one_standby_even_if_another_has_the_same_name() {
@@ -64,10 +65,10 @@ mod tests {
             ["east", "west"].map(|uid| json!({"metadata": {"namespace": "web", "name": "shop", "uid": uid}}));
         let mut source = json!({"status": {"handover": "pgherd1-A"}});
         for (stage, words) in [(Stage::Given, "given to web/shop (east)"), (Stage::Used, "already promoted")] {
-            source["metadata"] = build_note(&source, &east, stage).unwrap()["metadata"].take();
-            assert!(build_note(&source, &west, Stage::Given).unwrap_err().to_string().contains(words));
+            source["metadata"] = build_note(typed(&source), typed(&east), stage).unwrap()["metadata"].take();
+            assert!(build_note(typed(&source), typed(&west), Stage::Given).unwrap_err().to_string().contains(words));
         }
         source["status"]["handover"] = json!("pgherd1-B");
-        build_note(&source, &west, Stage::Given).unwrap();
+        build_note(typed(&source), typed(&west), Stage::Given).unwrap();
     }
 }

@@ -12,7 +12,6 @@ use super::{
     survey::{InstanceLoad, Period, Survey, to_time},
 };
 use crate::{
-    json::Fields,
     screens::{
         Style,
         layout::{table, wrap},

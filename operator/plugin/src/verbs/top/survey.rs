@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::conclusion;
 use crate::{
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     screens::{Style, failovers},
     time,
 };
@@ -73,8 +73,7 @@ impl Period {
 
 pub(super) enum Answer {
     Records(Vec<Record>, Saving),
-    /// The agent is of release 0.10.0 or earlier.
-    TooOld,
+
     Failed(String),
 }
 
@@ -102,7 +101,7 @@ pub(super) struct Mark {
 }
 
 pub(super) struct Survey<'a> {
-    pub cluster: &'a Value,
+    pub cluster: &'a Cluster,
     pub period: Period,
     /// Those that have answered.
     pub instances: Vec<InstanceLoad>,
@@ -116,13 +115,11 @@ pub(super) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    pub(super) fn new(cluster: &'a Value, period: Period, answers: Vec<(String, Answer)>, now: &Zoned) -> Self {
+    pub(super) fn new(cluster: &'a Cluster, period: Period, answers: Vec<(String, Answer)>, now: &Zoned) -> Self {
         let (mut instances, mut notes) = (Vec::new(), Vec::new());
-        let created_ms = cluster.time("metadata.creationTimestamp").map_or(0, Timestamp::as_millisecond);
+        let created_ms = cluster.created_at().map_or(0, Timestamp::as_millisecond);
         for (pod, answer) in answers {
             match answer {
-                Answer::TooOld => notes
-                    .push(format!("{pod} runs an agent that records no load. It gets a newer one when it restarts.")),
                 Answer::Failed(why) => notes.push(format!("{pod} is missing: {}.", why.trim_end_matches('.'))),
                 Answer::Records(mut records, saving) => {
                     records.iter_mut().filter(|_| period == Period::Present).for_each(|record| align(record, now));
@@ -281,16 +278,13 @@ pub(super) fn measure_union<'a>(records: impl Iterator<Item = &'a Record>) -> u6
     ms
 }
 
-fn list_marks(cluster: &Value, instances: &[InstanceLoad], period: Period) -> Vec<Mark> {
+fn list_marks(cluster: &Cluster, instances: &[InstanceLoad], period: Period) -> Vec<Mark> {
     let Some((from_ms, to_ms)) = period.bounds() else { return Vec::new() };
     let moves = failovers::list_all(cluster).filter_map(|failover| {
-        let (kind, word) = if failovers::is_planned(cluster, failover) {
-            (MarkKind::Switchover, "switchover")
-        } else {
-            (MarkKind::Failover, "failover")
-        };
-        let text = format!("{word} from {} to {}", failover.text("from"), failover.text("to"));
-        Some(Mark { at_ms: failover.time("at")?.as_millisecond(), kind, text })
+        let (kind, word) =
+            if failover.is_planned { (MarkKind::Switchover, "switchover") } else { (MarkKind::Failover, "failover") };
+        let text = format!("{word} from {} to {}", failover.record.from, failover.record.to);
+        Some(Mark { at_ms: failover.record.at.time()?.as_millisecond(), kind, text })
     });
     let starts = instances.iter().flat_map(|instance| {
         let mark = |record: &Record| Mark {

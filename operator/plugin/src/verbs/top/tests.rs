@@ -9,9 +9,12 @@ use pgherd_core::load::{
 use serde_json::{Value, json};
 
 use super::*;
-use crate::screens::{
-    Style,
-    tests::{cluster, now, with},
+use crate::{
+    objects::tests::typed,
+    screens::{
+        Style,
+        tests::{cluster, now, with},
+    },
 };
 
 fn style() -> Style {
@@ -62,7 +65,12 @@ fn survey_of<'a>(cluster: &'a Value, since: Option<u64>, at: Option<&str>, other
     let at = at.map(|text| time::parse_moment("--at", "", text, &now()).unwrap());
     let period = Period::choose(since.map(Duration::from_mins), at, &now()).unwrap();
     let answers = [Answer::Records([blocked_day(), blocked_day()].concat(), Saving::Works)].into_iter().chain(others);
-    Survey::new(cluster, period, answers.enumerate().map(|(index, it)| (format!("old-{index}"), it)).collect(), &now())
+    Survey::new(
+        typed(cluster),
+        period,
+        answers.enumerate().map(|(index, it)| (format!("old-{index}"), it)).collect(),
+        &now(),
+    )
 }
 
 #[test]
@@ -110,11 +118,8 @@ fn every_period_fits_80_columns_names_the_lock_and_cannot_steer_the_terminal() {
 #[test]
 fn the_json_has_the_figures_of_the_chosen_minutes_and_names_what_is_missing() {
     let cluster = cluster();
-    let others = vec![
-        Answer::TooOld,
-        Answer::Failed("gone".to_owned()),
-        Answer::Records(vec![minute(15, 3, WaitKind::Disk)], Saving::NoRoom),
-    ];
+    let others =
+        vec![Answer::Failed("gone".to_owned()), Answer::Records(vec![minute(15, 3, WaitKind::Disk)], Saving::NoRoom)];
     let json = survey_of(&cluster, None, Some("02:45"), others).to_json(&style());
     assert_eq!(
         (&json["waits"], &json["cause"]["kind"]),
@@ -122,9 +127,7 @@ fn the_json_has_the_figures_of_the_chosen_minutes_and_names_what_is_missing() {
     );
     let notes = json["notes"].to_string();
     assert!(
-        ["old-1 runs an agent", "old-2 is missing: gone", "old-3 keeps only the last hour"]
-            .iter()
-            .all(|it| notes.contains(it)),
+        ["old-1 is missing: gone", "old-2 keeps only the last hour"].iter().all(|it| notes.contains(it)),
         "{notes}"
     );
     assert_eq!(survey_of(&cluster, None, Some("02:20"), Vec::new()).to_json(&style())["cause"]["kind"], "waits");
@@ -137,7 +140,7 @@ fn the_present_adds_up_instances_whose_last_seconds_differ() {
     short.to_ms = short.from_ms + 4_000;
     let answers =
         [minute(1, 11, WaitKind::Lock), short].map(|it| ("old-0".to_owned(), Answer::Records(vec![it], Saving::Works)));
-    let json = Survey::new(&cluster, Period::Present, answers.into(), &now()).to_json(&style());
+    let json = Survey::new(typed(&cluster), Period::Present, answers.into(), &now()).to_json(&style());
     assert_eq!(json["waits"], json!({"lock": 11.0, "cpu": 3.0}));
 }
 

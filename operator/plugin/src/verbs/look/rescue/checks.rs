@@ -1,33 +1,32 @@
 //! Decides whether rows may go from a copy into a cluster. Pure.
 
-use pgherd_crds::v1alpha1::conditions::READY;
-use serde_json::Value;
+use pgherd_crds::v1alpha1::{conditions::READY, postgres_cluster::MemberStatus};
 
 use crate::{
     error::{Error, Result},
-    json::Fields,
+    objects::{Cluster, Text},
     screens::layout::size,
 };
 
 /// The primaries of the copy and of the running cluster.
-pub(crate) fn choose_pods<'a>(copy: &'a Value, cluster: &'a Value) -> Result<(&'a str, &'a str)> {
+pub(crate) fn choose_pods<'a>(copy: &'a Cluster, cluster: &'a Cluster) -> Result<(&'a str, &'a str)> {
     let (copy_name, name) = (copy.name(), cluster.name());
-    Err(Error::Refused(match (copy.given("status.primary"), cluster.given("status.primary")) {
-        _ if copy_name == name || copy.at("spec.bootstrap.recovery").is_null() => {
+    Err(Error::Refused(match (copy.primary(), cluster.primary()) {
+        _ if copy_name == name || copy.recovery().is_none() => {
             format!("{copy_name} is no restored copy of {name}.")
         }
-        _ if !copy.at("spec.backup").is_null() => {
+        _ if copy.spec.backup.is_some() => {
             format!(
                 "{copy_name} has backups of its own, so it may be in use, and its rows may have changed. Use --before or --at instead."
             )
         }
-        _ if !copy.items("spec.scripts").is_empty() => {
+        _ if copy.spec.scripts.as_ref().is_some_and(|scripts| !scripts.is_empty()) => {
             format!(
                 "the scripts of {copy_name} may have masked its rows, which must not reach {name}. Use --before or --at instead."
             )
         }
         _ if copy.condition(READY, "True").is_none() => format!("{copy_name} is not ready."),
-        _ if copy.at("status.systemId") != cluster.at("status.systemId") => {
+        _ if copy.status.system_id != cluster.status.system_id => {
             format!("{copy_name} is a copy of another database system than {name}.")
         }
         (Some(from), Some(into)) => return refuse_migration(cluster).map(|()| (from, into)),
@@ -36,8 +35,8 @@ pub(crate) fn choose_pods<'a>(copy: &'a Value, cluster: &'a Value) -> Result<(&'
     }))
 }
 
-pub(crate) fn refuse_migration(cluster: &Value) -> Result<()> {
-    if ["Copying", "Following", "Leading"].contains(&cluster.text("status.migration.phase")) {
+pub(crate) fn refuse_migration(cluster: &Cluster) -> Result<()> {
+    if cluster.status.migration.as_ref().is_some_and(|migration| migration.phase.is_begun()) {
         let name = cluster.name();
         return Err(Error::Refused(format!("{name} is being migrated, and a new table would stop the replication.")));
     }
@@ -45,37 +44,38 @@ pub(crate) fn refuse_migration(cluster: &Value) -> Result<()> {
 }
 
 /// Like [`require_room`], but a whole database is too large to risk on a primary whose free space is unknown.
-pub(crate) fn require_known_room(cluster: &Value, bytes: i64) -> Result<()> {
-    let primary = cluster.text("status.primary");
-    if find_free_bytes(cluster.member(primary)).is_none() {
+pub(crate) fn require_known_room(cluster: &Cluster, bytes: i64) -> Result<()> {
+    let primary = cluster.status.primary.text();
+    if cluster.member(primary).and_then(find_free_bytes).is_none() {
         return Err(Error::Refused(format!("the status does not say how much room {primary} has. Try again later.")));
     }
     require_room(cluster, bytes)
 }
 
 /// `bytes` is the size of what comes back. It is written three times: into the stage, into the table, and into the WAL.
-pub(crate) fn require_room(cluster: &Value, bytes: i64) -> Result<()> {
+pub(crate) fn require_room(cluster: &Cluster, bytes: i64) -> Result<()> {
     let needed = bytes.saturating_mul(3);
-    let is_too_full = |member: &&Value| find_free_bytes(member).is_some_and(|free| free < needed);
-    match cluster.items("status.members").iter().find(is_too_full) {
+    let is_too_full = |member: &&MemberStatus| find_free_bytes(member).is_some_and(|free| free < needed);
+    match cluster.status.members.iter().find(is_too_full) {
         Some(member) => Err(Error::Refused(format!(
             "the rows need {} on the volume of {}. Raise spec.storage.size first.",
             size(needed),
-            member.text("pod")
+            member.pod
         ))),
         None => Ok(()),
     }
 }
 
-fn find_free_bytes(member: &Value) -> Option<i64> {
-    Some(member.number("volume.sizeBytes")? / 100 * (100 - member.number("volume.usedPercent")?))
+fn find_free_bytes(member: &MemberStatus) -> Option<i64> {
+    member.volume.as_ref().map(|volume| volume.size_bytes / 100 * (100 - i64::from(volume.used_percent)))
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::objects::tests::typed;
 
     /// The object with another value at a path with dots.
     fn with(mut object: Value, path: &str, value: Value) -> Value {
@@ -92,7 +92,7 @@ mod tests {
     fn only_an_unmasked_copy_of_the_same_system_without_backups_is_used() {
         let status = json!({"primary": "copy-0", "systemId": "7", "conditions": [{"type": "Ready", "status": "True"}]});
         let copy = json!({"metadata": {"name": "copy"}, "spec": {"bootstrap": {"recovery": {}}}, "status": status});
-        assert_eq!(choose_pods(&copy, &cluster()).unwrap(), ("copy-0", "shop-0"));
+        assert_eq!(choose_pods(typed(&copy), typed(&cluster())).unwrap(), ("copy-0", "shop-0"));
         for (path, value, words) in [
             ("metadata.name", json!("shop"), "no restored copy"),
             ("spec.bootstrap", Value::Null, "no restored copy"),
@@ -101,23 +101,28 @@ mod tests {
             ("status.conditions", json!([]), "not ready"),
             ("status.systemId", json!("8"), "another database system"),
         ] {
-            let refusal = choose_pods(&with(copy.clone(), path, value), &cluster()).unwrap_err().to_string();
+            let refusal =
+                choose_pods(typed(&with(copy.clone(), path, value)), typed(&cluster())).unwrap_err().to_string();
             assert!(refusal.contains(words), "{refusal}");
         }
-        assert!(choose_pods(&copy, &with(cluster(), "status.migration.phase", json!("Following"))).is_err());
+        assert!(
+            choose_pods(typed(&copy), typed(&with(cluster(), "status.migration.phase", json!("Following")))).is_err()
+        );
     }
 
     #[test]
     fn each_instance_needs_room_for_three_times_the_rows() {
-        require_room(&cluster(), 66).unwrap();
-        assert!(require_room(&cluster(), 67).unwrap_err().to_string().contains("need 201 B on the volume of shop-0"));
+        require_room(typed(&cluster()), 66).unwrap();
+        assert!(
+            require_room(typed(&cluster()), 67).unwrap_err().to_string().contains("need 201 B on the volume of shop-0")
+        );
     }
 
     #[test]
     fn a_whole_database_needs_room_that_is_known() {
-        require_known_room(&cluster(), 66).unwrap();
-        assert!(require_known_room(&cluster(), 67).is_err());
+        require_known_room(typed(&cluster()), 66).unwrap();
+        assert!(require_known_room(typed(&cluster()), 67).is_err());
         let silent = with(cluster(), "status.members", json!([{"pod": "shop-0"}]));
-        assert!(require_known_room(&silent, 1).unwrap_err().to_string().contains("how much room shop-0 has"));
+        assert!(require_known_room(typed(&silent), 1).unwrap_err().to_string().contains("how much room shop-0 has"));
     }
 }

@@ -37,10 +37,6 @@ pub(crate) struct Table {
     pub is_partitioned: bool,
     pub is_unlogged: bool,
     pub is_of_extension: bool,
-    /// The transaction that wrote its row of `pg_class`, as a truncate does.
-    pub written_by: u32,
-    /// In a copy, the transaction that was about to replace that row, or 0.
-    pub replaced_by: u32,
     /// A delete in the tables with these OIDs deletes or updates its rows. It is only known for an unlogged table.
     pub cascades_from: Vec<i64>,
     /// No row was ever written to its file.

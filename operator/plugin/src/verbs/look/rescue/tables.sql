@@ -17,8 +17,6 @@ SELECT jsonb_build_object(
       'isPartitioned', relkind = 'p',
       'isUnlogged', relpersistence = 'u',
       'isOfExtension', EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (c.tableoid, c.oid, 'e')),
-      'writtenBy', c.xmin::text::bigint,
-      'replacedBy', c.xmax::text::bigint,
       'cascadesFrom', ARRAY(
         SELECT confrelid::bigint FROM pg_constraint WHERE relpersistence = 'u' AND conrelid = c.oid AND confdeltype IN ('c', 'n', 'd')
       ),

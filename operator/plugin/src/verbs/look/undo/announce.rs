@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::verdict::Counts;
 use crate::{
     api::{EVENTS, PGHERD},
-    json::Fields,
+    objects::Cluster,
     session::{Session, update},
     terminal,
     verbs::{history::list_undos, look::join_names},
@@ -19,7 +19,7 @@ const KEPT: usize = 10;
 /// `what` is the beginning of a sentence. The change is committed already, so a failure here is only a warning.
 pub(super) async fn announce(
     session: &Session,
-    cluster: &Value,
+    cluster: &Cluster,
     reason: &str,
     what: &str,
     tables: &[(String, Counts)],
@@ -37,7 +37,7 @@ pub(super) async fn announce(
         "metadata": {"generateName": format!("{}-", cluster.name())},
         "involvedObject": {
             "apiVersion": PGHERD, "kind": "PostgresCluster", "namespace": session.api.namespace, "name": cluster.name(),
-            "uid": cluster.at("metadata.uid"),
+            "uid": cluster.metadata.uid,
         },
         "type": "Normal", "reason": reason, "message": message, "source": {"component": "kubectl-pgherd"},
         "firstTimestamp": at, "lastTimestamp": at, "count": 1,
@@ -47,7 +47,7 @@ pub(super) async fn announce(
     }
 }
 
-fn build_patch(cluster: &Value, record: &Value) -> Value {
+fn build_patch(cluster: &Cluster, record: &Value) -> Value {
     let undos: Value = [record.clone()].into_iter().chain(list_undos(cluster)).take(KEPT).collect();
     json!({"metadata": {"annotations": {keys::UNDOS: undos.to_string()}}})
 }
@@ -55,10 +55,11 @@ fn build_patch(cluster: &Value, record: &Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn the_annotation_keeps_the_newest_undos() {
-        let cluster = (0..12).fold(Value::Null, |cluster, number| build_patch(&cluster, &json!(number)));
-        assert_eq!(list_undos(&cluster), (2..12).rev().map(Value::from).collect::<Vec<_>>());
+        let cluster = (0..12).fold(Value::Null, |cluster, number| build_patch(typed(&cluster), &json!(number)));
+        assert_eq!(list_undos(typed(&cluster)), (2..12).rev().map(Value::from).collect::<Vec<_>>());
     }
 }

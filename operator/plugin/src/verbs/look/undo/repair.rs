@@ -147,7 +147,7 @@ impl Setting<'_> {
         has_others.then_some(OtherRows { deleted, updated, digests: Vec::new() })
     }
 
-    /// The dropped tables that an earlier undo has filled again. Version 0.7.0 has no record, and shows that only by saved rows.
+    /// The dropped tables that an earlier undo has filled again. A schema without a record shows that only by saved rows.
     /// `name_saved` in `save.sql` ends the name of their table with the OID of the dropped one.
     fn list_partly_refilled(&self) -> impl Iterator<Item = &Table> {
         let schema = format!("{}.", self.record.schema);

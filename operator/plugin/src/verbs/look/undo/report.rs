@@ -59,7 +59,7 @@ pub(super) fn show_plan(session: &Session, call: &Look, accident: &Accident, und
     lines.iter().try_for_each(|line| session.say(line))
 }
 
-/// An earlier plugin may have overlooked a part of the accident.
+/// The undo that left the mark may have overlooked a part of the accident.
 pub(super) fn finish_undone(session: &Session, call: &Look, accident: &Accident) -> Result<i32> {
     let id = accident.id;
     session.say(&format!("{id} is undone already. Nothing was changed."))?;
@@ -183,7 +183,6 @@ fn summarize(accident: &Accident, undo: &Undo, outcome: &Outcome, is_dry_run: bo
         "neighbours": accident.neighbours,
         "objects": undo.objects,
         "tables": outcome.tables.iter().map(|(table, counts)| counts.summarize(table)).collect::<Value>(),
-        // Scripts for 0.6.0 look here for what does not come back.
         "notes": undo.notes.iter().chain(&outcome.left).collect::<Vec<_>>(),
         "left": outcome.left,
         "savedIn": outcome.saved_in,

@@ -9,7 +9,11 @@ pub(crate) mod swap;
 
 use futures::future::join_all;
 use jiff::Zoned;
-use serde_json::{Value, json};
+use pgherd_crds::{
+    Reason,
+    v1alpha1::postgres_cluster::{MemberPhase::Known, MemberStatus},
+};
+use serde_json::json;
 
 use self::{plan::SetBack, present::Present};
 use super::{PREFIX, announce::announce, limit_progress};
@@ -19,7 +23,7 @@ use crate::{
     entry_id::EntryId,
     error::{DONE, Error, NEEDS_YOU, PARTLY_UNDONE, Result},
     exec::{EXEC, Instance},
-    json::Fields,
+    objects::{Cluster, Text},
     request::Goal,
     screens::layout::size,
     session::Session,
@@ -96,20 +100,20 @@ fn parse_goal(call: &Restore, now: &Zoned) -> Result<(Goal, String)> {
 }
 
 /// Refuses a database that can't be replaced.
-async fn inspect(session: &Session, cluster: &Value, database: &str) -> Result<Present> {
+async fn inspect(session: &Session, cluster: &Cluster, database: &str) -> Result<Present> {
     checks::refuse_migration(cluster)?;
     let no_primary = || Error::Refused(format!("{} has no primary.", cluster.name()));
-    let pod = cluster.given("status.primary").ok_or_else(no_primary)?;
+    let pod = cluster.primary().ok_or_else(no_primary)?;
     session.api.require("create", EXEC, pod).await?;
     let present = Present::inspect(&Instance { session, pod }, database).await?;
-    for replica in list_replicas(cluster).filter(|member| member.text("phase") == "Replica") {
-        present.refuse_obstacles(&Instance { session, pod: replica.text("pod") }).await?;
+    for replica in list_replicas(cluster).filter(|member| member.phase == Known(Reason::Replica)) {
+        present.refuse_obstacles(&Instance { session, pod: &replica.pod }).await?;
     }
     Ok(present)
 }
 
-fn list_replicas(cluster: &Value) -> impl Iterator<Item = &Value> {
-    cluster.items("status.members").iter().filter(|member| member.text("pod") != cluster.text("status.primary"))
+fn list_replicas(cluster: &Cluster) -> impl Iterator<Item = &MemberStatus> {
+    cluster.status.members.iter().filter(|member| member.pod.as_str() != cluster.status.primary.text())
 }
 
 #[derive(Default)]
@@ -120,9 +124,9 @@ struct ClearedReplicas {
 }
 
 /// The names are swapped already, so a failure here is only a warning.
-async fn clear_replicas(session: &Session, cluster: &Value, present: &Present) -> ClearedReplicas {
+async fn clear_replicas(session: &Session, cluster: &Cluster, present: &Present) -> ClearedReplicas {
     let attempts = list_replicas(cluster).map(|member| async move {
-        let pod = member.text("pod");
+        let pod = member.pod.as_str();
         (pod.to_owned(), swap::end_replica_sessions(&Instance { session, pod }, present).await)
     });
     let mut replicas = ClearedReplicas::default();

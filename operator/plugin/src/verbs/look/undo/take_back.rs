@@ -1,4 +1,4 @@
-//! `look --take-back`: reverses the last undo of an id in one transaction, from the journal and the rows that the undo has saved.
+//! `undo --take-back`: reverses the last undo of an id in one transaction, from the journal and the rows that the undo has saved.
 //!
 //! It needs no temporary copy. It leaves each row alone that was written since the undo, and it never drops an object.
 
@@ -18,6 +18,7 @@ use crate::{
     error::{DONE, Error, PARTLY_UNDONE, Result},
     exec::{EXEC, Instance, Server},
     json::Fields,
+    objects::Cluster,
     session::Session,
     verbs::look::{
         confirm, count_rows, join_names,
@@ -36,9 +37,9 @@ pub(crate) struct TakeBack {
     is_only: bool,
 }
 
-pub(crate) async fn run(session: &Session, call: &Look, cluster: &Value, id: EntrySpan) -> Result<i32> {
+pub(crate) async fn run(session: &Session, call: &Look, cluster: &Cluster, id: EntrySpan) -> Result<i32> {
     let no_primary = || Error::Refused(format!("{} has no primary.", call.name));
-    let primary = Instance { session, pod: cluster.given("status.primary").ok_or_else(no_primary)? };
+    let primary = Instance { session, pod: cluster.primary().ok_or_else(no_primary)? };
     session.api.require("create", EXEC, primary.pod).await?;
     let plan = wait::limit(session, TakeBack::prepare(&primary, id)).await?;
     let (id, database) = (plan.undo.id, &plan.database);
@@ -123,10 +124,8 @@ impl TakeBack {
         into.perform("record_take_back", &self.undo).await?;
         let is_whole =
             self.is_only && !self.undo.has_drops && tables.iter().all(|(_, counts)| counts.changed_since == 0);
-        // An instance of 0.7.0 knows only the first of these marks.
-        let extents = [" partly"].into_iter().chain(is_whole.then_some(" taken back"));
-        let marks =
-            extents.flat_map(|extent| self.undo.positions.iter().map(move |position| format!("{position}{extent}")));
+        let extent = if is_whole { "taken back" } else { "partly" };
+        let marks = self.undo.positions.iter().map(|position| format!("{position} {extent}"));
         into.perform("mark_undone", &marks.collect::<Vec<_>>()).await?;
         into.commit().await.map(|()| tables)
     }

@@ -1,4 +1,4 @@
-//! An accident with its temporary copies. It takes the steps of `look --undo` without Kubernetes.
+//! An accident with its temporary copies. It takes the steps of `undo` without Kubernetes.
 
 use tokio::sync::Mutex;
 
@@ -10,7 +10,6 @@ use crate::{
     verbs::look::{
         accident::Accident,
         evidence::Coverage,
-        list::survey::merge_lists,
         rescue::Rescue,
         undo::{
             PREFIX,
@@ -36,8 +35,6 @@ pub(super) struct Flags {
     pub merge: bool,
     pub dry_run: bool,
     pub neighbours: Option<Inclusion>,
-    /// The search is asked only what that of 0.7.0 can answer.
-    pub has_older_instance: bool,
 }
 
 impl<'a> Scene<'a> {
@@ -55,13 +52,6 @@ impl<'a> Scene<'a> {
         let (list, surroundings) = self.site.search(self.min_rows, Some(self.id), true).await;
         let coverage = Coverage::Known(surroundings.unwrap());
         Accident::find(&list, self.id, self.min_rows).unwrap().survey(&list, &coverage, neighbours)
-    }
-
-    async fn survey_with_two_lists(&self, neighbours: Option<Inclusion>) -> Accident {
-        let mut list = self.site.list(self.min_rows, Some(self.id)).await;
-        let accident = Accident::find(&list, self.id, self.min_rows).unwrap();
-        let surroundings = merge_lists(&mut list, self.site.list(1, None).await, accident.find_end().unwrap().position);
-        accident.survey(&list, &Coverage::Known(surroundings), neighbours)
     }
 
     pub(super) async fn undo(&self) -> Result<(Undo, Outcome)> {
@@ -94,10 +84,7 @@ impl<'a> Scene<'a> {
     }
 
     pub(super) async fn run(&self, flags: Flags) -> Result<(Undo, Outcome)> {
-        let accident = match flags.has_older_instance {
-            true => self.survey_with_two_lists(flags.neighbours).await,
-            false => self.survey(flags.neighbours).await,
-        };
+        let accident = self.survey(flags.neighbours).await;
         let (look, later) = &mut *self.copies.lock().await;
         let look = self.restore(look, "look", accident.start.position).await;
         let mut rescue = Rescue::new(PREFIX, look, &self.site.live, &|_| Ok(()));

@@ -152,7 +152,7 @@ impl Site {
         self.since.set(Timestamp::now());
     }
 
-    /// The list as the plugin gets it from an instance of 0.7.0 when it looks for this id.
+    /// The list without the small transactions around an accident.
     pub(super) async fn list(&self, min_rows: u64, id: Option<EntrySpan>) -> Vec<Loss> {
         self.search(min_rows, id, false).await.0
     }

@@ -1,4 +1,4 @@
-//! An undo can be taken back, and works with what older versions offer and have left.
+//! An undo can be taken back, and works with a schema of saved rows that has no record.
 
 use super::{
     claims::{NEWSLETTER, build_loop, stage_range},
@@ -75,12 +75,12 @@ async fn without_the_record_of_the_earlier_undo_a_repeated_one_is_not_exact() {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn the_lists_of_an_older_instance_show_the_last_batch_and_a_key_that_was_used_again() {
+async fn the_list_shows_the_last_batch_and_a_key_that_was_used_again() {
     let site = Site::with(NEWSLETTER).await;
     let before = site.live.dump();
     let scene =
         stage_range(&site, &build_loop("0..3", &["DELETE FROM subscriptions WHERE (member - 1) / 100 = n"])).await;
-    let flags = Flags { has_older_instance: true, ..Flags::default() };
+    let flags = Flags::default();
     expect_left(&scene.run(flags).await.unwrap().1, &["left out: public.subscriptions had 40 rows deleted"]);
     site.live.run("INSERT INTO subscriptions VALUES (333, 1); DELETE FROM subscriptions WHERE member = 333").await;
     let outcome = scene.run(Flags { neighbours: Some(Inclusion::Similar), ..flags }).await.unwrap().1;

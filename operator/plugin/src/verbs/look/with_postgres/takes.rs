@@ -6,11 +6,14 @@ use super::{
     postgres::Postgres,
     site::{Shop, Site},
 };
-use crate::verbs::look::{rescue::Rescue, take::Take};
+use crate::{
+    objects::tests::typed,
+    verbs::look::{rescue::Rescue, take::Take},
+};
 
 pub(super) async fn take(site: &Site, look: &Postgres, table: &str) -> (Take, i64) {
     let rescue = Rescue::new("pgherd_take_", look, &site.live, &|_| Ok(()));
-    let mut take = Take::prepare(&rescue, &Value::Null, table, Some("shop")).await.unwrap();
+    let mut take = Take::prepare(&rescue, typed(&Value::Null), table, Some("shop")).await.unwrap();
     let rows = take.apply(&rescue).await.unwrap_or_else(|error| panic!("{table}: {error}"));
     (take, rows)
 }

@@ -1,9 +1,12 @@
 //! Decides what a copy gets from the spec of its source. Pure.
 
-use pgherd_crds::{Reason, names::keys};
+use pgherd_crds::{Reason, names::keys, v1alpha1::postgres_cluster::ScriptRun};
 use serde_json::{Value, json};
 
-use crate::json::Fields;
+use crate::{
+    json::Fields,
+    objects::{Cluster, Text},
+};
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
@@ -12,8 +15,8 @@ const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 enum Rule {
     /// The copy needs it to be scheduled, to reach the store, to open the data, or to admit no more clients than its source.
     Copied,
-    /// The function makes it from the whole source. Null leaves it out.
-    Adapted(fn(&Value) -> Value),
+    /// The function gets the source, and the field with all that the plugin does not know. Null leaves it out.
+    Adapted(fn(&Cluster, Value) -> Value),
     /// It is about other instances, clients or changes of the source, or the copy has its own value.
     LeftOut,
 }
@@ -64,39 +67,42 @@ const RULES: &[(&str, Rule)] = &[
     ("walStorage", Rule::Copied),
 ];
 
-pub(super) fn build_spec(source: &Value) -> Value {
+pub(super) fn build_spec(source: &Cluster) -> Value {
     let inherit = |&(field, rule): &(&'static str, Rule)| match rule {
-        Rule::Copied => (field, source["spec"][field].clone()),
-        Rule::Adapted(adapt) => (field, adapt(source)),
+        Rule::Copied => (field, source.json["spec"][field].clone()),
+        Rule::Adapted(adapt) => (field, adapt(source, source.json["spec"][field].clone())),
         Rule::LeftOut => (field, Value::Null),
     };
     RULES.iter().map(inherit).filter(|(_, value)| !value.is_null()).collect()
 }
 
 /// The source shows a word whose advice is to go on with a copy.
-fn is_replaced(source: &Value) -> bool {
+fn is_replaced(source: &Cluster) -> bool {
     let words = [Reason::DataLost, Reason::OldData, Reason::WalDestroyed, Reason::AllInstancesDamaged];
-    source.items("status.conditions").iter().any(|found| words.iter().any(|word| found["reason"] == word.as_str()))
+    source.status.conditions.iter().any(|found| words.iter().any(|word| found.reason == *word))
 }
 
-fn find_running(source: &Value) -> Option<u32> {
-    source.text("status.version").split('.').next()?.parse().ok()
+fn find_running(source: &Cluster) -> Option<u32> {
+    source.status.version.text().split('.').next()?.parse().ok()
 }
 
 /// The spec may name no version, or one that an upgrade or its rollback has not reached.
-fn adapt_version(source: &Value) -> Value {
-    find_running(source).map_or_else(|| source.at("spec.version").clone(), Value::from)
+fn adapt_version(source: &Cluster, asked: Value) -> Value {
+    find_running(source).map_or(asked, Value::from)
 }
 
 /// The image in the spec belongs to the version in the spec.
-fn adapt_image(source: &Value) -> Value {
-    let (asked, image) = (source.at("spec.version"), source.at("spec.image"));
-    let has_other_version = !asked.is_null() && *asked != adapt_version(source);
-    if has_other_version && !image.is_null() { source.at("status.effective.image") } else { image }.clone()
+fn adapt_image(source: &Cluster, image: Value) -> Value {
+    let has_other_version =
+        source.spec.version.zip(find_running(source)).is_some_and(|(asked, running)| asked != running);
+    if has_other_version && !image.is_null() {
+        json!(source.status.effective.as_ref().map(|it| &it.image))
+    } else {
+        image
+    }
 }
 
-fn adapt_postgresql(source: &Value) -> Value {
-    let mut postgresql = source.at("spec.postgresql").clone();
+fn adapt_postgresql(source: &Cluster, mut postgresql: Value) -> Value {
     if !is_replaced(source) {
         remove_cron(&mut postgresql);
     }
@@ -114,17 +120,17 @@ pub(crate) fn remove_cron(postgresql: &mut Value) {
 }
 
 /// Other scripts would change the data of the moment that was asked for. A replacement must have the real data.
-fn adapt_scripts(source: &Value) -> Value {
-    let scripts: Vec<&Value> =
-        source.items("spec.scripts").iter().filter(|script| script["run"] == "EachCopy").collect();
+fn adapt_scripts(source: &Cluster, all: Value) -> Value {
+    let all = source.spec.scripts.iter().flatten().zip(all.as_array().into_iter().flatten());
+    let scripts =
+        Vec::from_iter(all.filter(|(script, _)| script.run == Some(ScriptRun::EachCopy)).map(|(_, json)| json));
     if scripts.is_empty() || is_replaced(source) { Value::Null } else { json!(scripts) }
 }
 
 /// The source's instances may take up all of its nodes, so the copy only prefers to avoid them.
-fn adapt_affinity(source: &Value) -> Value {
-    let mut affinity = source.at("spec.affinity").clone();
+fn adapt_affinity(source: &Cluster, mut affinity: Value) -> Value {
     let (own, others): (Vec<&Value>, Vec<&Value>) =
-        list_avoided(source).iter().partition(|term| selects_source(term, source));
+        list_avoided(&affinity).iter().partition(|term| selects_source(term, source));
     if !own.is_empty() {
         let mut preferred = affinity["podAntiAffinity"].items(PREFERRED).to_vec();
         preferred.extend(own.iter().map(|term| json!({"weight": 100, "podAffinityTerm": term})));
@@ -134,18 +140,17 @@ fn adapt_affinity(source: &Value) -> Value {
 }
 
 /// A label that the source's pods must avoid would keep the copy away from them too.
-fn adapt_metadata(source: &Value) -> Value {
-    let mut metadata = source.at("spec.inheritedMetadata").clone();
+fn adapt_metadata(source: &Cluster, mut metadata: Value) -> Value {
+    let affinity = json!(source.spec.affinity);
     if let Some(labels) = metadata.get_mut("labels").and_then(Value::as_object_mut) {
-        let conditions: Vec<_> = list_avoided(source).iter().flat_map(list_conditions).collect();
+        let conditions: Vec<_> = list_avoided(&affinity).iter().flat_map(list_conditions).collect();
         labels.retain(|key, value| !conditions.iter().any(|condition| condition.matches(key, value)));
     }
     metadata
 }
 
 /// Without a selector, a constraint counts the copy's own instance.
-fn adapt_spreading(source: &Value) -> Value {
-    let mut constraints = source.at("spec.topologySpreadConstraints").clone();
+fn adapt_spreading(source: &Cluster, mut constraints: Value) -> Value {
     for constraint in constraints.as_array_mut().into_iter().flatten() {
         if selects_source(constraint, source)
             && let Some(fields) = constraint.as_object_mut()
@@ -156,8 +161,8 @@ fn adapt_spreading(source: &Value) -> Value {
     constraints
 }
 
-fn list_avoided(source: &Value) -> &[Value] {
-    source.at("spec.affinity.podAntiAffinity").items(REQUIRED)
+fn list_avoided(affinity: &Value) -> &[Value] {
+    affinity["podAntiAffinity"].items(REQUIRED)
 }
 
 /// A selector asks for a label with one of the values, or with any value if there are none.
@@ -185,13 +190,13 @@ fn list_conditions(term: &Value) -> Vec<Condition<'_>> {
 }
 
 /// Whether the selector asks for the source's name under any key, or for a label that its pods inherit.
-fn selects_source(term: &Value, source: &Value) -> bool {
-    let name = source.at("metadata.name");
-    let inherited = source.at("spec.inheritedMetadata.labels").as_object();
+fn selects_source(term: &Value, source: &Cluster) -> bool {
+    let name = &json!(source.name());
+    let inherited = source.spec.inherited_metadata.as_ref().and_then(|metadata| metadata.labels.as_ref());
     list_conditions(term).iter().any(|condition| {
         condition.values.contains(name)
             || condition.matches(keys::CLUSTER, name)
-            || inherited.into_iter().flatten().any(|(key, value)| condition.matches(key, value))
+            || inherited.into_iter().flatten().any(|(key, value)| condition.matches(key, &json!(value)))
     })
 }
 
@@ -203,6 +208,7 @@ mod tests {
     use pgherd_crds::PostgresCluster;
 
     use super::*;
+    use crate::objects::tests::typed;
 
     #[test]
     fn every_field_of_the_spec_has_a_rule() {
@@ -221,8 +227,11 @@ mod tests {
             "postgresql": {"parameters": {"Shared_Preload_Libraries": "vector", "work_mem": "8MB"}},
             "scripts": spec["scripts"],
         });
-        assert_eq!([build_spec(&showing("Ready")), build_spec(&showing("Hibernated"))], [copy.clone(), copy]);
-        assert_eq!(build_spec(&showing("DataLost")), json!({"postgresql": postgresql}));
+        assert_eq!(
+            [build_spec(typed(&showing("Ready"))), build_spec(typed(&showing("Hibernated")))],
+            [copy.clone(), copy]
+        );
+        assert_eq!(build_spec(typed(&showing("DataLost"))), json!({"postgresql": postgresql}));
     }
 
     #[test]
@@ -230,7 +239,7 @@ mod tests {
         for (asked, image) in [(17, "asked"), (15, "running")] {
             let status = json!({"version": "17.4", "effective": {"image": "running"}});
             let source = json!({"spec": {"version": asked, "image": "asked"}, "status": status});
-            assert_eq!(build_spec(&source), json!({"version": 17, "image": image}));
+            assert_eq!(build_spec(typed(&source)), json!({"version": 17, "image": image}));
         }
     }
 
@@ -251,6 +260,6 @@ mod tests {
             "topologySpreadConstraints": [{"topologyKey": "node"}, other],
             "inheritedMetadata": {"labels": {"team": "shop"}, "annotations": annotations},
         });
-        assert_eq!(build_spec(&source), expected);
+        assert_eq!(build_spec(typed(&source)), expected);
     }
 }

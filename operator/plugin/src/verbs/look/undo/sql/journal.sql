@@ -116,7 +116,7 @@ BEGIN
       )$q$, plan, rows, pgherd_rescue.build_entries(source), pgherd_rescue.build_digest(source, '%s'), pgherd_rescue.name_stage(source)
     );
   WHEN 'Unrecorded' THEN
-    -- A merge of version 0.7.0 has saved the rows that it could not insert.
+    -- A merge without a record has saved the rows that it could not insert.
     EXECUTE format(
       $q$UPDATE %s SET pgherd_state = 'Skipped', pgherd_obstacle = NULL WHERE ctid IN (
         SELECT pgherd_row FROM %s planned WHERE pgherd_state = 'Insert' %s

@@ -93,7 +93,7 @@ BEGIN
   saved := pgherd_rescue.open_kept(
     source, pgherd_rescue.name_saved(source), 'pgherd_reason text, pgherd_key text' || pgherd_rescue.append_columns(typed, ', %s %s')
   );
-  -- A table of version 0.7.0 lacks the number of the undo.
+  -- A table that exists already may lack the number of the undo.
   EXECUTE format('ALTER TABLE %s ADD COLUMN IF NOT EXISTS pgherd_undo int', saved);
   EXECUTE format($q$DELETE FROM %s WHERE pgherd_reason IN ('not restored', 'not repaired')$q$, saved);
   EXECUTE format(
