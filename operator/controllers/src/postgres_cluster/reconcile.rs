@@ -24,7 +24,7 @@ use super::{
     problem::ApplyProblem,
     references::observe_references,
     secrets::{SecretsError, Secured, apply_secrets},
-    status::{StatusError, build_stalled_status, build_waiting_status, needs_user::list_needs},
+    status::{StatusError, build_stalled_status, build_waiting_status},
     validate::Problem,
 };
 use crate::{clock::Now, context::Context, telemetry::clusters::ClusterNeeds};
@@ -114,7 +114,7 @@ async fn run_round(
     let Outcome { mut status, executed, again_after, idle } =
         follow_spec(context, cluster, &unread, watched, memory, now).await?;
     tell_deletion(&mut status, deletion);
-    let (namespace, words) = (cluster.namespace().unwrap_or_default(), list_needs(&status, now.wall));
+    let (namespace, words) = (cluster.namespace().unwrap_or_default(), status.list_needs(now.wall));
     let needs = ClusterNeeds { namespace, cluster: cluster.name_any(), words };
     context.metrics.clusters.set_needs(&cluster.uid().unwrap_or_default(), needs);
     let is_published = memory.status.apply(context, cluster, status).await.map_err(ReconcileError::Status)?;
