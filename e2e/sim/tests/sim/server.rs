@@ -443,7 +443,6 @@ impl LocalSession for Session {
                 allocated_buffers: None,
                 logical_slots: None,
                 access: Default::default(),
-                replies: Vec::new(),
             }
         }))
     }

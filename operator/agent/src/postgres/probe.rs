@@ -44,15 +44,6 @@ pub struct ReceiverSample {
     pub host: String,
 }
 
-/// The last reply of a replica.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Reply {
-    /// The process of its WAL sender.
-    pub sender: i32,
-    /// When it was sent, in microseconds on the replica's clock; none before the first reply.
-    pub sent_at: Option<i64>,
-}
-
 /// One look at the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sample {
@@ -110,8 +101,6 @@ pub struct Sample {
     pub stale_slots: Vec<String>,
     /// The logical slots by name; none where they can't be read.
     pub logical_slots: Option<BTreeMap<String, SlotState>>,
-    /// On a primary: one for each connected replica.
-    pub replies: Vec<Reply>,
     pub foreign_senders: Vec<ForeignSender>,
     /// A client other than the agent runs a statement.
     pub has_active_clients: bool,
@@ -152,7 +141,7 @@ impl Sampler {
         let (access, in_recovery) = (OwnAccess::read(&row)?, row.get("in_recovery"));
         let (mut senders, slots): (Vec<Sender>, Vec<Slot>) = (parse_list(&row, "senders")?, parse_list(&row, "slots")?);
         senders.sort_by(|one, other| one.application_name.cmp(&other.application_name));
-        let own_senders = || senders.iter().filter(|sender| sender.serves_pgherd());
+        let own_senders = senders.iter().filter(|sender| sender.serves_pgherd());
         let own_slots = || slots.iter().filter(|slot| slot.is_of_instance());
         let startup_waits_for: Option<&str> = row.get("startup_waits_for");
         let (flushed, streamed) = (read_lsn(&row, "flushed"), read_lsn(&row, "streamed"));
@@ -187,11 +176,10 @@ impl Sampler {
             pending_restart: settings.pending_restart,
             sizes: settings.sizes,
             receiver: row.get::<_, Option<&str>>("receiver").map(parse).transpose()?,
-            standbys: own_senders().filter(|_| !in_recovery).map(Sender::to_standby).collect(),
+            standbys: own_senders.filter(|_| !in_recovery).map(Sender::to_standby).collect(),
             slots: own_slots().map(|slot| (slot.slot_name.clone(), slot.active)).collect(),
             stale_slots: own_slots().filter(|slot| slot.is_stale).map(|slot| slot.slot_name.clone()).collect(),
             logical_slots: Some(slots.iter().filter_map(|slot| slot.to_logical(in_recovery)).collect()),
-            replies: own_senders().filter_map(Sender::to_reply).collect(),
             allocated_buffers: number("allocated_buffers").map(i64::unsigned_abs),
             has_active_clients: row.get("has_active_clients"),
             foreign_senders: senders.iter().filter_map(|sender| sender.to_foreign(&slots)).collect(),

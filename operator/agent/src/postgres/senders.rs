@@ -3,17 +3,13 @@
 //!
 //! A sender is ended only if it is known to serve no instance, because a replica that misses the end of the WAL could lose commits.
 
-use std::{fs::File, io::Write, path::Path, time::Duration};
+use std::{path::Path, time::Duration};
 
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use pgherd_core::{
-    agent_api::REPLICATION_ROLE,
-    cluster::quorum::parse_receiver_name,
-    postgres::{conf::REPLICA_TIMEOUT_SECONDS, lsn::Lsn},
-};
+use pgherd_core::{agent_api::REPLICATION_ROLE, cluster::quorum::parse_receiver_name, postgres::lsn::Lsn};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
@@ -21,7 +17,7 @@ use super::{
     sql::{Session, SqlError},
     stray,
 };
-use crate::base::{file_work, layout::Layout};
+use crate::base::layout::Layout;
 
 /// A client that confirms at once gets all changes within this time.
 const GRACE: Duration = Duration::from_millis(500);
@@ -115,9 +111,8 @@ pub(super) async fn keep_ending(
             is_waiting |= consumers.iter().any(|pid| outside.contains(pid));
             consumers.retain(|pid| !outside.contains(pid));
         }
-        let (backups, replicas): (Vec<Pid>, Vec<Pid>) = own.into_iter().partition(|pid| backups.contains(pid));
+        let backups = Vec::from_iter(own.into_iter().filter(|pid| backups.contains(pid)));
         if !is_waiting && consumers.is_empty() && backups.is_empty() {
-            bound_replicas(pgdata, replicas).await;
             return std::future::pending().await;
         }
         for pid in consumers.into_iter().chain(backups) {
@@ -134,23 +129,6 @@ pub(crate) fn end_sender(pgdata: &Path, pid: Pid) {
     if stray::of_kind(pgdata, "walsender").contains(&pid) {
         // A sender that has ended by itself is fine.
         let _ = kill(pid, Signal::SIGTERM);
-    }
-}
-
-/// Replicas with an agent up to 0.7.0 don't ask for a timeout. Only replicas are left now, so the server's own timeout can be the short
-/// one. The next start writes the file anew. A postmaster that stops passes no reload on, so each sender is told directly.
-async fn bound_replicas(pgdata: &Path, replicas: Vec<Pid>) {
-    if replicas.is_empty() {
-        return;
-    }
-    let (path, line) = (pgdata.join("postgresql.conf"), format!("wal_sender_timeout = '{REPLICA_TIMEOUT_SECONDS}s'\n"));
-    let written = file_work::run(move || File::options().append(true).open(path)?.write_all(line.as_bytes())).await;
-    if let Err(error) = written.map_err(std::io::Error::other).and_then(|written| written) {
-        tracing::warn!(%error, "failed to shorten wal_sender_timeout for the stop");
-    }
-    for pid in list(pgdata).own {
-        // A sender that has ended by itself is fine.
-        let _ = kill(pid, Signal::SIGHUP);
     }
 }
 

@@ -202,7 +202,6 @@ mod tests {
             allocated_buffers: None,
             logical_slots: None,
             access: Default::default(),
-            replies: Vec::new(),
         }
     }
 

@@ -11,7 +11,6 @@ mod outside_replica;
 pub(crate) mod own_access;
 pub mod own_roles;
 pub mod replay;
-mod silent_replicas;
 mod slot_copies;
 mod slow_resets;
 mod tablespaces;
@@ -45,7 +44,6 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         checksums::keep_counting(&agent),
         own_roles::keep_repairing(&agent),
         keep_reporting_kills(&agent),
-        silent_replicas::keep_disconnecting(&agent),
         foreign_senders::keep_ending(&agent),
         foreign_senders::keep_room(&agent),
         outside_replica::keep_reporting(&agent),

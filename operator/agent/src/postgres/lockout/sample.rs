@@ -107,7 +107,6 @@ impl LockoutWatch {
             has_active_clients: false,
             allocated_buffers: None,
             logical_slots: None,
-            replies: Vec::new(),
         })
     }
 }

@@ -7,7 +7,6 @@ use pgherd_core::{
 };
 use serde::Deserialize;
 
-use super::Reply;
 use crate::postgres::senders::ForeignSender;
 
 #[derive(Debug, Deserialize)]
@@ -21,7 +20,6 @@ pub(super) struct Sender {
     address: Option<String>,
     flush_lsn: Option<Lsn>,
     replay_lsn: Option<Lsn>,
-    replied_at: Option<i64>,
     is_physical: bool,
     is_voter: bool,
 }
@@ -41,12 +39,6 @@ impl Sender {
             flush_lsn: self.flush_lsn.unwrap_or_default(),
             replay_lsn: self.replay_lsn.unwrap_or_default(),
         }
-    }
-
-    /// None for a backup, which may be silent for as long as its store is slow.
-    pub(super) fn to_reply(&self) -> Option<Reply> {
-        let (_, term) = parse_receiver_name(self.application_name.as_deref()?);
-        term.map(|_| Reply { sender: self.pid, sent_at: self.replied_at })
     }
 
     pub(super) fn to_foreign(&self, slots: &[Slot]) -> Option<ForeignSender> {

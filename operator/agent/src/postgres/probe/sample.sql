@@ -15,8 +15,7 @@ SELECT in_recovery, pg_conf_load_time()::text AS conf_loaded_at, activity.*,
     ARRAY(SELECT to_json(sender)::text FROM (
         SELECT wal.pid, application_name, wal.state, flush_lsn, replay_lsn, datid IS NULL AS is_physical,
             sync_priority > 0 IS TRUE AS is_voter, host(client_addr) AS address,
-            (SELECT rolname FROM pg_roles WHERE oid = usesysid) AS role,
-            (extract(epoch FROM reply_time) * 1000000)::int8 AS replied_at
+            (SELECT rolname FROM pg_roles WHERE oid = usesysid) AS role
         FROM pg_stat_get_wal_senders() wal, pg_stat_get_activity(wal.pid)) sender) AS senders,
     ARRAY(SELECT to_json(slot)::text FROM (
         SELECT *, CASE WHEN NOT in_recovery AND NOT active
