@@ -8,7 +8,7 @@ pub mod commands;
 pub mod operator;
 pub mod server;
 
-/// The release, such as `0.4.0`.
+/// The release.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The commit that this program was built from, or `unknown`. `build.rs` finds it.
 pub const COMMIT: &str = env!("PGHERD_BUILD_COMMIT");

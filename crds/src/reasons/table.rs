@@ -126,8 +126,6 @@ reasons! {
         "to keep this database, set another `spec.backup.objectStore.prefix`", "restore-on-create.md#check-that-it-would-work";
     RecordNotWritten => NeedsYou, "the cluster can't keep `current.json` in the object store up to date",
         "correct the error in the message. pgherd keeps trying: `kubectl pgherd status CLUSTER -w`", "restore-on-create.md#check-that-it-would-work";
-    AgentsOutdated => NeedsYou, "`restoreOnCreate` has no effect until all instances run this version of pgherd",
-        "`kubectl pgherd restart CLUSTER`", "restore-on-create.md#check-that-it-would-work";
     NotingRest => Passing, "the cluster notes in the object store that it stops on purpose", "wait: `kubectl pgherd status CLUSTER -w`";
     RestNotNoted => NeedsYou, "the cluster has stopped without a note in the object store, so a second cluster could claim its archive",
         "when the object store works, wake the cluster, and then hibernate it again: `kubectl scale pgc CLUSTER --replicas=N`", "restore-on-create.md#hibernation-and-retirement";
@@ -292,8 +290,6 @@ reasons! {
         "correct the field that the message names: `kubectl edit pgc CLUSTER`";
     RuleFormUnknown => Notice, "a rule of `pgHba` has a form that pgherd takes for a plain name, such as a regular expression",
         "list the names instead: `kubectl edit pgc CLUSTER`", "postgresql.md#who-may-connect";
-    RulesAwaitRestart => Notice, "the instances run an earlier pgherd, in which some rules of `pgHba` have no effect or leave the superuser out",
-        "check that the named rules admit all your clients, and then restart the instances: `kubectl pgherd restart CLUSTER`", "postgresql.md#who-may-connect";
     ModuleNotLoaded => Notice, "a parameter has no effect, because its module is not loaded",
         "add the module to `shared_preload_libraries`, or remove the parameter: `kubectl edit pgc CLUSTER`", "postgresql.md#parameters";
     AltNamesIgnored => Notice, "pgherd can't add `tls.altNames` to the certificate of `tls.secretRef`",
@@ -308,6 +304,8 @@ reasons! {
         "wait for the window; with the strategy `Supervised`, approve it: `kubectl pgherd switchover CLUSTER`", "operate.md#changes-that-need-a-restart";
     RestartNeeded => Notice, "instances still run with earlier settings",
         "restart them when it is convenient: `kubectl pgherd restart CLUSTER`";
+    AgentsOutdated => NeedsYou, "instances run a pgherd that is more than one release old, so they only serve, archive and fail over",
+        "restart them: `kubectl pgherd restart CLUSTER`", "upgrade.md#find-clusters-with-old-instances";
     ImageKept => NeedsYou, "the cluster keeps its image, because the chart's image is older or has another operating system",
         "correct the chart's `postgresImages`, or set `spec.image`";
     ExtensionInUse => NeedsYou, "the instances keep an extension image that was removed from the spec, because a database uses it",
@@ -371,8 +369,6 @@ reasons! {
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "tls.md#replace-the-ca";
     CaAwaitsConfirmation | AwaitingConfirmation => Notice, "the cluster trusts the old and the new CA, and still uses the certificates of the old one",
         "give the new `ca.crt` to the clients that verify the server, and then go on: `kubectl pgherd replace-ca CLUSTER --finish`", "tls.md#replace-the-ca";
-    CaNeedsRestart => NeedsYou, "the CA can't be replaced while an instance runs an earlier pgherd",
-        "restart the instances: `kubectl pgherd restart CLUSTER`", "tls.md#replace-the-ca";
     UnusableCertificateAuthority => NeedsYou, "the cluster's certificate authority is damaged",
         "restore its Secret, or have pgherd create a new authority: `kubectl delete secret CLUSTER-ca CLUSTER-tls`";
     PoolerVulnerable => Notice, "a pooler runs a PgBouncer in which a client can act as another role",

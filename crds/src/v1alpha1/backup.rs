@@ -132,7 +132,7 @@ pub enum BackupPhase {
     Failed,
 }
 
-/// Levels of zstd in a backup: one throughout, unless an earlier pgherd made it.
+/// The lowest and the highest level of zstd in a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CompressionStatus {

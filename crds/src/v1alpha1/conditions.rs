@@ -12,6 +12,8 @@ pub const PRIMARY_AVAILABLE: &str = "PrimaryAvailable";
 pub const REPLICAS_READY: &str = "ReplicasReady";
 /// All instances run with the template and the parameters as they are now.
 pub const INSTANCES_CURRENT: &str = "InstancesCurrent";
+/// No instance has an agent that is too old for the operator. Only there while it is False.
+pub const AGENTS_SUPPORTED: &str = "AgentsSupported";
 /// No planned change waits for another, was refused or has failed. Only there while it is False.
 pub const CHANGES_PROCEED: &str = "ChangesProceed";
 /// Text sorts as it did when the indexes were built. Only there while it is False.

@@ -73,7 +73,7 @@ pub struct Preview {
     problems: Vec<String>,
     /// Settings that are valid, but have no effect.
     warnings: Vec<String>,
-    /// The schedules, Backups and roles were judged too. The answer of 0.8.0 lacks this.
+    /// Always true. Only a plugin of 0.11.0 reads it.
     has_judged_dependants: bool,
     /// What the operator creates, and the pods and claims that Kubernetes creates from that.
     objects: Vec<Value>,

@@ -24,7 +24,7 @@ use crate::{
 pub async fn answer(agent: &Arc<Agent>, question: RestoreQuestion) -> RestoreAnswer {
     let (looking, asked) = (Arc::clone(agent), question.clone());
     let look = Box::pin(async move { check(&looking, &asked).await.unwrap_or_else(RestoreAnswer::Refused) });
-    let progress = agent.archive.search.progress().filter(|_| question.wants_progress);
+    let progress = agent.archive.search.progress();
     let meanwhile = progress.map_or(RestoreAnswer::Checking, |(done, total)| RestoreAnswer::Searching { done, total });
     agent.archive.restore_check.ask(question, look).await.unwrap_or(meanwhile)
 }

@@ -247,7 +247,7 @@ fn decide_unusable(input: &LocalInput<'_>) -> Option<LocalStep> {
     let may_give_way = match defect {
         // PGDATA holds nothing, and the guard decides on what lies beside it.
         Defect::MovedAside | Defect::AwaitsRestore => true,
-        // An agent up to 0.5.0 did not note which database it rewound. The guard never deletes such a directory.
+        // A stored marker may not say which database was rewound. The guard never deletes such a directory.
         Defect::HalfRewound if lineage.system_id.is_none() => true,
         _ => lineage.belongs_to(register),
     };

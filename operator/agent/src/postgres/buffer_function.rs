@@ -19,7 +19,7 @@ const CREATE: &str = "LOAD '$libdir/pg_buffercache'; SET LOCAL session_replicati
     CREATE FUNCTION pg_pgherd.list_buffers() RETURNS SETOF record AS '$libdir/pg_buffercache', 'pg_buffercache_pages' LANGUAGE c; \
     REVOKE ALL ON FUNCTION pg_pgherd.list_buffers() FROM PUBLIC";
 
-/// Where 0.10.0 has kept the function.
+/// The former place of the function, where a database may still have it.
 const FORMER_SCHEMA: &str = "pgherd_warming";
 
 /// The function is gone from this schema, and so is the schema unless a user has put something into it.

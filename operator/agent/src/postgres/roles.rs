@@ -144,7 +144,7 @@ pub async fn replace_pooler(session: &Session) -> Result<(), RolesError> {
 /// Makes the poolers' role and its function.
 pub async fn ensure_pooler(session: &Session) -> Result<(), RolesError> {
     let (role, function) = (POOLER_ROLE, format!("{FIND_VERIFIER}(name)"));
-    // The spaces at both ends are those of earlier releases, whose function must count as the same.
+    // The spaces at both ends are in the stored functions too, which must count as the same.
     let body = " SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolcanlogin AND NOT rolsuper AND NOT rolreplication \
         AND rolpassword IS NOT NULL AND (rolvaliduntil IS NULL OR rolvaliduntil > now()) ";
     let requirements = [

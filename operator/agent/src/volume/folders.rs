@@ -29,8 +29,7 @@ pub enum Kind {
     Discarded,
     /// Any other data directory that was moved aside, and that the guard may let go.
     Aside,
-    /// A data directory with commits that are saved nowhere else. It stays until they are saved or given up. To agents up to 0.7.0, its
-    /// name is that of a [`Self::Former`] one.
+    /// A data directory with commits that are saved nowhere else. It stays until they are saved or given up.
     Unsaved,
     /// A data directory that may hold commits which exist nowhere else. It stays until a person deletes it.
     Former,

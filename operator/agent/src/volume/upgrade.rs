@@ -108,7 +108,7 @@ impl Volume {
             remove(&self.former, Proof::Replaced)?;
             rename(&self.data, &self.former)?;
         }
-        // Earlier releases wrote neither of these files.
+        // A volume can lack both of these files.
         if Record::read(&self.next)?.is_none() {
             copy_inherited(&self.former, &self.next).map_err(VolumeError::file("copy settings to", &self.next))?;
             Record::of_earlier_release().write(&self.next)?;

@@ -77,15 +77,11 @@ impl Ledger {
         losses.extend(self.runs.finish());
         losses.sort_by_key(|loss| loss.commit_lsn);
         for loss in &mut losses {
-            // Version 0.6.0 marked a burst instead of its transactions.
+            // A mark in the WAL can name a burst instead of its transactions.
             let first = self.undone.get(&loss.lsn).or(loss.burst_lsn.and_then(|lsn| self.undone.get(&lsn)));
             let last = loss.run.map_or(first, |run| self.undone.get(&run.last_lsn));
             loss.is_undone = (first, last) == (Some(&Extent::Whole), Some(&Extent::Whole));
             loss.is_partly_undone = !loss.is_undone && first.or(last).is_some();
-            if !self.wanted.with_spans && loss.kind != LossKind::Dropped {
-                // The plugin of 0.6.0 can only undo the drops of a burst.
-                loss.burst_lsn = None;
-            }
         }
         (losses, surroundings)
     }

@@ -6,9 +6,9 @@ use crate::{headers::xlog::MESSAGE_AT, wal::Cursor};
 
 /// The prefix of the logical message with which the plugin marks the transaction of an undo. The message is the undone position.
 const UNDO_PREFIX: &[u8] = b"pgherd.undo\0";
-/// This follows the position if the undo has left damage. Versions before 0.7.0 ignore such a message.
+/// This follows the position if the undo has left damage.
 const PARTLY: &str = " partly";
-/// This follows the position if the undo was taken back. Versions before 0.8.0 ignore such a message.
+/// This follows the position if the undo was taken back.
 const TAKEN_BACK: &str = " taken back";
 
 /// The transaction undoes the entry or burst with the position `lsn`.

@@ -1,6 +1,6 @@
 //! `retention/_makers.json` says who made a backup, where its Backup object has said something else than its `backup.json`.
 //!
-//! Releases up to 0.5.0 wrote `retention/<schedule>.json`. It is not read, because it also lists the backups of other schedules.
+//! A bucket can still have `retention/<schedule>.json`. It is not read, because it also lists the backups of other schedules.
 
 use pgherd_core::backup::{
     maker::Makers,

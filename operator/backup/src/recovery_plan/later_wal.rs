@@ -67,7 +67,7 @@ async fn find_lasting_break(wal: ArchivedWal<'_>, span: Range<Lsn>) -> Result<Op
     Ok(None)
 }
 
-/// A new look at a noted break, which may have been repaired, or may have been an error of an earlier release's reader.
+/// A new look at a noted break, which may have been repaired, or may have been noted wrongly.
 #[derive(Clone, Copy)]
 struct Review<'a> {
     store: &'a ObjectStore,

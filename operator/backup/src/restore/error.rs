@@ -46,7 +46,7 @@ pub enum RestoreError {
          tablespaces as before. Otherwise empty the folder", path.display()
     )]
     OtherRestore { path: PathBuf, backup_id: String },
-    /// The scratch directory beside the target holds a part of a chain. Releases up to 0.7.0 did not note of which backup.
+    /// The scratch directory beside the target holds a part of a chain, and does not say of which backup.
     #[error(
         "{} holds an unfinished restore of an incremental backup. To continue it, give --backup-id {}. Otherwise delete that folder",
         folder.display(), backup_id.as_deref().unwrap_or("with that backup's id")

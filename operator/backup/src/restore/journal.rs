@@ -59,7 +59,7 @@ pub(super) struct WrittenFrame {
     pub(super) at: u64,
     /// The checksum of each of its pieces.
     pub(super) crc32c: Vec<u32>,
-    /// When the line was written, in seconds since 1970. Releases up to 0.7.0 leave it out.
+    /// When the line was written, in seconds since 1970. A stored line can lack it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) time: Option<u64>,
 }

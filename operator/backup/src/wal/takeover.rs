@@ -21,8 +21,8 @@ pub enum Actor {
 }
 
 impl Actor {
-    /// Refuses a cluster that does not own the archive. An archive that was never taken over refuses nobody, because the origin of a
-    /// cluster with earlier agents is not known.
+    /// Refuses a cluster that does not own the archive. An archive that was never taken over refuses nobody, because it need not say
+    /// which cluster has written it.
     pub async fn validate(&self, store: &ObjectStore, location: &ClusterLocation) -> Result<(), OwnerError> {
         let Self::Cluster(origin) = self else { return Ok(()) };
         let successor = read_owner(store, location).await?.filter(|owner| !owner.former.is_empty());

@@ -9,8 +9,7 @@ use kube::{
     runtime::{controller::Action, events::EventType},
 };
 use pgherd_core::{
-    agent_api::{BackupCheck, BackupVerdict, WalSpan},
-    postgres::{lsn::Lsn, timeline::TimelineId},
+    agent_api::{BackupCheck, BackupVerdict},
     stored_time::has_passed,
 };
 use pgherd_crds::{
@@ -26,12 +25,12 @@ use super::{
     observe::find_completed_at,
     round::Round,
     status::apply_status,
-    verdict::{build_judged, find_verdict, has_reason, is_open, read_barrier},
+    verdict::{build_judged, find_verdict, has_reason, is_open},
 };
 use crate::{
     condition::Status,
     context::Context,
-    kubernetes::agent_client::{AgentAddress, AgentCallError, AgentClient, OperatorIdentity},
+    kubernetes::agent_client::{AgentAddress, AgentClient, OperatorIdentity},
     postgres_cluster::tls,
     telemetry::error_chain,
 };
@@ -89,12 +88,9 @@ impl Round<'_> {
     /// An idle database would keep the backup's last WAL in an open segment, so the primary archives up to now first.
     async fn ask_first(&self, status: &BackupStatus, all: &[&Backup]) -> Result<BackupVerdict, String> {
         let (client, primary) = self.find_primary().await?;
-        let barrier = client.archive_barrier(&primary, parse_end(status)).await.map_err(|error| error_chain(&error))?;
-        match client.check_backups(&primary, &list_ids(all)).await {
-            Ok(check) => find_verdict(&check, status),
-            Err(AgentCallError::Refused { status: 404, .. }) => Ok(read_barrier(barrier, status)),
-            Err(error) => Err(error_chain(&error)),
-        }
+        client.archive_barrier(&primary).await.map_err(|error| error_chain(&error))?;
+        let check = client.check_backups(&primary, &list_ids(all)).await.map_err(|error| error_chain(&error))?;
+        find_verdict(&check, status)
     }
 
     async fn ask_again(&self, all: &[&Backup]) -> Result<BackupCheck, String> {
@@ -160,12 +156,6 @@ impl Round<'_> {
 fn list_ids<'a>(backups: &[&'a Backup]) -> Vec<&'a str> {
     let statuses = backups.iter().filter_map(|backup| backup.status.as_ref());
     statuses.filter(|status| !has_reason(status, Reason::Pruned)).filter_map(|status| status.id.as_deref()).collect()
-}
-
-/// The WAL at the backup's end, for an older agent to look for. The backup holds what is before it.
-fn parse_end(status: &BackupStatus) -> Option<WalSpan> {
-    let stop_lsn: Lsn = status.stop_lsn.as_deref()?.parse().ok()?;
-    Some(WalSpan { timeline: TimelineId(status.timeline?), start_lsn: Lsn(stop_lsn.0.saturating_sub(1)), stop_lsn })
 }
 
 fn find_ip(pod: &Pod) -> Option<std::net::IpAddr> {

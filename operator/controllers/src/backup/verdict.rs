@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use pgherd_core::{
-    agent_api::{ArchiveBarrier, BackupCheck, BackupVerdict},
+    agent_api::{BackupCheck, BackupVerdict},
     backup::cloud::is_below,
 };
 use pgherd_crds::{BackupStatus, Reason, v1alpha1::conditions::READY};
@@ -26,12 +26,6 @@ pub(super) fn find_verdict(check: &BackupCheck, status: &BackupStatus) -> Result
     }
     let verdict = status.id.as_ref().and_then(|id| check.verdicts.get(id)).cloned();
     Ok(verdict.unwrap_or_else(|| BackupVerdict::Gone(NO_RECORD.to_owned())))
-}
-
-/// What the barrier of an agent without verdicts comes to. After a switch of timelines it proves nothing unless the WAL was looked for.
-pub(super) fn read_barrier(barrier: ArchiveBarrier, status: &BackupStatus) -> BackupVerdict {
-    let is_whole = barrier.missing.map_or(status.timeline == Some(barrier.timeline.0), |missing| missing.is_empty());
-    if barrier.archived && is_whole { BackupVerdict::Recovers } else { BackupVerdict::WalPending }
 }
 
 /// The status after a verdict. `pitrReady` stays unset while the WAL may still come and the Backup `may_wait`.
@@ -60,8 +54,6 @@ pub(super) fn build_judged(
 
 #[cfg(test)]
 mod tests {
-    use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineId};
-
     use super::*;
     use crate::job_api::backup::outcome::tests::summary;
 
@@ -93,16 +85,5 @@ mod tests {
         assert_eq!(flags(&judged(&good, "s3://b/other/7/", None)), (true, true));
         assert_eq!(judged(&gone, "s3://b/other/7/", None), gone);
         assert!(!is_open(&build_status(&good, &Report::Orphaned("a"), Some(1), NOW)));
-    }
-
-    #[test]
-    fn the_barrier_of_an_older_agent_counts_on_the_same_timeline_or_with_a_look() {
-        let ready = |timeline, archived, missing, may_wait| {
-            let barrier = ArchiveBarrier { lsn: Lsn(1 << 30), timeline: TimelineId(timeline), archived, missing };
-            build_judged(&completed(), &Ok(read_barrier(barrier, &completed())), may_wait, NOW).pitr_ready
-        };
-        assert_eq!((ready(1, true, None, true), ready(2, true, Some(vec![]), true)), (Some(true), Some(true)));
-        assert_eq!((ready(1, false, None, true), ready(2, true, None, true)), (None, None));
-        assert_eq!(ready(1, true, Some(vec!["x".to_owned()]), false), Some(false));
     }
 }

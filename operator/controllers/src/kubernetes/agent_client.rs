@@ -18,10 +18,10 @@ use http::{Method, StatusCode};
 use pgherd_core::{
     agent_api::{
         AGENT_PORT, ArchiveBarrier, BackupCheck, CLIENTS_PATH, ClientsQuestion, ClientsReport, FORMER_SERVER_PATH,
-        FormerHost, FormerServerQuestion, HEARTBEAT, InstanceStatus, MIGRATION_WITH_OPTIONS_PATH, MigrationOptions,
-        MigrationReport, MigrationRequest, POOLER_STATUS_PATH, PoolName, PoolerStatus, REACH_PATH, Reach,
-        RestoreAnswer, RestoreQuestion, SOURCE_QUESTION_TIMEOUT, ScriptRecord, ScriptsReport, ScriptsRequest,
-        SealReport, SealRequest, UpgradeAnswer, UpgradeQuestion, WalSpan,
+        FormerHost, FormerServerQuestion, HEARTBEAT, InstanceStatus, MIGRATION_WITH_OPTIONS_PATH, MigrationReport,
+        MigrationRequest, POOLER_STATUS_PATH, PoolName, PoolerStatus, REACH_PATH, Reach, RestoreAnswer,
+        RestoreQuestion, SOURCE_QUESTION_TIMEOUT, ScriptRecord, ScriptsReport, ScriptsRequest, SealReport, SealRequest,
+        UpgradeAnswer, UpgradeQuestion,
     },
     load::FULL_POOLS_PATH,
     postgres::roles::{RolesReport, RolesRequest},
@@ -272,17 +272,12 @@ impl AgentClient {
         Ok(report)
     }
 
-    /// `POST /v1/archive-barrier`, within 90 s. Where `span` is named, what the archive lacks of it is looked at too.
-    pub async fn archive_barrier(
-        &self,
-        agent: &AgentAddress,
-        span: Option<WalSpan>,
-    ) -> Result<ArchiveBarrier, AgentCallError> {
-        let body = render_body(agent, &span)?;
-        self.call(agent, Method::POST, "/v1/archive-barrier", body, BARRIER_TIMEOUT).await
+    /// `POST /v1/archive-barrier`, within 90 s.
+    pub async fn archive_barrier(&self, agent: &AgentAddress) -> Result<ArchiveBarrier, AgentCallError> {
+        self.call(agent, Method::POST, "/v1/archive-barrier", Bytes::new(), BARRIER_TIMEOUT).await
     }
 
-    /// `POST /v1/backup-check`, which may wait for a look at the store. An older agent answers 404.
+    /// `POST /v1/backup-check`, which may wait for a look at the store.
     pub async fn check_backups(&self, agent: &AgentAddress, ids: &[&str]) -> Result<BackupCheck, AgentCallError> {
         let body = render_body(agent, &ids)?;
         self.call(agent, Method::POST, "/v1/backup-check", body, BARRIER_TIMEOUT).await
@@ -357,7 +352,7 @@ impl AgentClient {
         self.call(agent, Method::POST, path, render_body(agent, request)?, ROLES_TIMEOUT).await
     }
 
-    /// `POST /v1/migration`, within ten minutes: schemas are copied. What was begun is brought to its end in any case.
+    /// `POST /v2/migration`, within ten minutes: schemas are copied. What was begun is brought to its end in any case.
     ///
     /// # Errors
     /// [`AgentCallError`]; 409 where somebody has to change something first.
@@ -366,9 +361,8 @@ impl AgentClient {
         agent: &AgentAddress,
         request: &MigrationRequest,
     ) -> Result<MigrationReport, AgentCallError> {
-        let has_options = request.options != MigrationOptions::default();
-        let path = if has_options { MIGRATION_WITH_OPTIONS_PATH } else { "/v1/migration" };
-        self.call(agent, Method::POST, path, render_body(agent, request)?, MIGRATION_TIMEOUT).await
+        self.call(agent, Method::POST, MIGRATION_WITH_OPTIONS_PATH, render_body(agent, request)?, MIGRATION_TIMEOUT)
+            .await
     }
 
     /// Asks a follower which of its source's clients the promotion would lock out.
@@ -436,7 +430,10 @@ impl AgentClient {
         if status.is_success() {
             return Ok(answer);
         }
-        let message = describe_refusal(&answer);
+        let message = match status {
+            StatusCode::NOT_FOUND => "the agent does not know this request: restart the cluster".to_owned(),
+            _ => describe_refusal(&answer),
+        };
         Err(AgentCallError::Refused { pod: agent.pod.clone(), status: status.as_u16(), message })
     }
 

@@ -209,21 +209,7 @@ fn a_dump_without_some_databases_names_them_and_is_not_repeated() {
 }
 
 #[test]
-fn a_failure_count_that_an_earlier_version_left_behind_starts_no_job() {
-    let good = json!({"backup": "b0", "lastRunTime": time(0), "lastSuccessTime": time(0), "nextRunTime": time(WEEK)});
-    let bad = json!({"backup": "b0", "lastRunTime": time(0), "nextRunTime": time(WEEK)});
-    // The time of the retry has stayed too.
-    let pruned = json!({"ranFor": "keepLast 2; b0", "lastRunTime": time(0), "nextRunTime": time(-1)});
-    for (task, status) in [("dump", &good), ("verification", &good), ("verification", &bad), ("retention", &pruned)] {
-        let mut stage = Stage::new(task, i64::MAX);
-        *stage.status() = status.clone();
-        stage.status()["failures"] = json!(1);
-        assert_eq!(stage.run_until(WEEK, &completed()), [0; 0], "{task}: {status}");
-    }
-}
-
-#[test]
-fn a_real_failure_of_an_earlier_version_is_still_repeated() {
+fn a_failure_without_a_count_of_attempts_is_repeated() {
     for task in ["dump", "verification", "retention"] {
         let mut stage = Stage::new(task, i64::MAX);
         *stage.status() = json!({

@@ -40,7 +40,7 @@ pub trait Task {
     /// Its reason when the setting cannot be used.
     const INVALID: Reason;
 
-    /// The status so far. Versions up to 0.8.0 never removed a field from it, so this is without those that no longer apply.
+    /// The status so far.
     fn published(&self) -> Self::Status;
 
     /// What the status says of the last run.
@@ -153,13 +153,6 @@ pub fn decide<T: Task>(
 pub fn pause_after(failures: u32) -> SignedDuration {
     let factor = 1_i32 << failures.saturating_sub(1).min(10);
     (FIRST_PAUSE * factor).min(LONGEST_PAUSE)
-}
-
-/// Whether the last run has counted these failures. Such a run sets the time of the next one by them, so with another time they are left
-/// over from an earlier run.
-pub(super) fn is_counted_by_last_run(failures: Option<u32>, last: Option<&str>, next: Option<&str>) -> bool {
-    let (Some(failures), Some(last)) = (failures, last.and_then(parse_time)) else { return false };
-    next.and_then(parse_time) == Some(later(last, pause_after(failures)))
 }
 
 /// A time of the status; none when somebody wrote something else there.

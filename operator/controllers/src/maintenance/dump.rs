@@ -46,18 +46,10 @@ impl DumpTask {
             every: parse_every("spec.dump.every", &wanted.every)?,
             wanted,
             newest: target.and_then(StoreTarget::newest_to_verify).map(ResourceExt::name_any),
-            published: heal(schedule.status.as_ref().and_then(|status| status.dump.clone()).unwrap_or_default()),
+            published: schedule.status.as_ref().and_then(|status| status.dump.clone()).unwrap_or_default(),
             retry: Retry::of(schedule),
         }))
     }
-}
-
-/// See [`Task::published`].
-fn heal(status: DumpStatus) -> DumpStatus {
-    if status.last_success_time == status.last_run_time {
-        return DumpStatus { failures: None, attempts: None, failed_databases: None, ..status };
-    }
-    status
 }
 
 impl Task for DumpTask {

@@ -24,7 +24,7 @@ use pgherd_crds::{
 use super::{
     ScheduleRound, StoreTarget,
     backups::Finding,
-    decide::{Conclusion, LastRun, Task, is_counted_by_last_run, later, parse_reason, parse_time, pause_after},
+    decide::{Conclusion, LastRun, Task, later, parse_reason, parse_time, pause_after},
 };
 use crate::{
     clock::render_seconds,
@@ -63,7 +63,7 @@ impl RetentionTask {
     pub fn of(schedule: &BackupSchedule, target: Option<&StoreTarget>) -> Result<Option<Self>, String> {
         let Some(policy) = parse_policy(schedule.spec.retention.as_ref())? else { return Ok(None) };
         let newest = target.and_then(|target| target.newest_of(&schedule.name_any()));
-        let published = heal(schedule.status.as_ref().and_then(|status| status.retention.clone()).unwrap_or_default());
+        let published = schedule.status.as_ref().and_then(|status| status.retention.clone()).unwrap_or_default();
         let released = target.map_or(0, |target| target.list_own_wal_only(&BTreeSet::new()).len());
         let names = target.map(StoreTarget::list_names).unwrap_or_default();
         let schedules = target.iter().flat_map(|target| &target.schedules).map(|other| other.name_any()).collect();
@@ -174,18 +174,6 @@ impl Task for RetentionTask {
             Err(why) => self.conclude_failure(&run.job, at, Reason::JobFailed, why),
         }
     }
-}
-
-/// See [`Task::published`].
-fn heal(mut status: RetentionStatus) -> RetentionStatus {
-    let (last, next) = (status.last_run_time.as_deref(), status.next_run_time.as_deref());
-    if !is_counted_by_last_run(status.failures, last, next) {
-        status.failures = None;
-    }
-    if next.and_then(parse_time) <= last.and_then(parse_time) {
-        status.next_run_time = None;
-    }
-    status
 }
 
 fn render_policy(policy: &RetentionPolicy) -> String {

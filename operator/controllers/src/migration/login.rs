@@ -40,7 +40,7 @@ pub(super) async fn make_login(
     password_secret: Option<String>,
     secrets: Vec<ConnectionSecret>,
 ) -> Result<Result<(), String>, MigrationRoundError> {
-    let mut declared = Declared { password_secret, secrets, ..declare(true) };
+    let mut declared = Declared { password_secret, secrets, ..declare() };
     declared.wanted.attributes.valid_until = Some(choose_expiry(context.clock.now().wall));
     let why = match keep_roles(context, cluster, Asker::Cluster(&key(cluster)), vec![declared], RolesRequest::default())
         .await?
@@ -59,10 +59,8 @@ pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> R
     if part == Part::Running || is_declared || permit(ControllerTask::Migration, cluster).is_err() {
         return again;
     }
-    // Older agents can only disable the role, and would create it for that where it never was.
-    let declared = if part == Part::Ended { vec![declare(false)] } else { Vec::new() };
     let request = RolesRequest { ends_migration: true, ..RolesRequest::default() };
-    let verdict = match keep_roles(context, cluster, Asker::Cluster(&key(cluster)), declared, request).await {
+    let verdict = match keep_roles(context, cluster, Asker::Cluster(&key(cluster)), Vec::new(), request).await {
         Err(error) if error.is_too_early() => return again,
         // No migration names this cluster, so a warning would only mislead during a failover.
         Err(error) if part == Part::None => {
@@ -124,8 +122,8 @@ fn choose_expiry(now: Timestamp) -> String {
     now.checked_add(VALID_FOR).unwrap_or(Timestamp::MAX).strftime("%Y-%m-%dT00:00:00Z").to_string()
 }
 
-fn declare(may_log_in: bool) -> Declared {
-    let may = Some(may_log_in);
+fn declare() -> Declared {
+    let may = Some(true);
     let attributes = RoleAttributes { login: may, superuser: may, replication: may, ..RoleAttributes::default() };
     let wanted = WantedRole { name: MIGRATION_ROLE.to_owned(), attributes, ..WantedRole::default() };
     Declared { wanted, password_secret: None, secrets: Vec::new(), secret_settings: None }

@@ -40,8 +40,6 @@ use crate::{
 const SOON: Duration = Duration::from_secs(1);
 /// Where both servers are as they should be.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
-const OLD_AGENT: &str = "the primary runs a pgherd before 0.11.0, which knows only from, databases and writes in spec.migration: \
-    restart the instances, or remove the other fields";
 const LOOP: ControlLoop =
     ControlLoop { name: "migration", object: "cluster", concurrency: 4, retry_after: Duration::from_secs(3) };
 
@@ -211,7 +209,6 @@ async fn advance(
             })
         }
         Err(AgentCallError::Refused { status: 409, message, .. }) => trouble(MigrationPhase::Refused, message),
-        Err(AgentCallError::Refused { status: 404, .. }) => trouble(MigrationPhase::Refused, OLD_AGENT.to_owned()),
         Err(AgentCallError::Refused { message, .. }) => trouble(MigrationPhase::Pending, message),
         Err(error) => trouble(MigrationPhase::Pending, error_chain(&error)),
     }

@@ -52,7 +52,7 @@ pub(super) struct Tries {
     last: Timestamp,
 }
 
-/// Spaces out the first backups of clusters from an earlier release, which would otherwise all begin with the operator's upgrade.
+/// Spaces out the first backups of clusters from 0.11.0, which would otherwise all begin with the operator's upgrade.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     last: Option<Turn>,

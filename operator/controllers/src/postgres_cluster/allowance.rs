@@ -106,7 +106,7 @@ pub fn decide_allowance(cluster: &ValidatedCluster, facts: &AllowanceFacts) -> A
     Allowance { stage, ingress, flawed_poolers }
 }
 
-/// A cluster that runs without a record was started by an earlier release, and keeps what it has.
+/// A cluster that runs without a record keeps what it has.
 fn presume(cluster: &ValidatedCluster, facts: &AllowanceFacts) -> Allowance {
     let has_run = facts.has_stateful_set || cluster.status.system_id.is_some();
     if !has_run || cluster.standby.is_some() {

@@ -5,6 +5,7 @@
 //! | a rollout was stopped | the fields that the instances ran with before: [`put_back()`] |
 //! | the spec is invalid | a *stand-in*, which is the last valid spec with the user's present [`orders`]: [`decide_spec`] |
 //! | an upgrade or a scale-down has to wait | the image and the instances that the cluster has: [`fit_to_cluster`] |
+//! | an agent is outdated, and the spec names no mode | the mode that the cluster has: [`fit_to_cluster`] |
 //! | the rollback of an upgrade has no [`LossOrder`] | the version and the image that the cluster has: [`fit_to_cluster`] |
 //!
 //! A stand-in keeps failovers working, and is never applied. A withdrawn order always counts, and a restore, an upgrade or a retirement

@@ -17,7 +17,6 @@ pub mod input;
 mod late_backups;
 pub mod members;
 mod mirror;
-pub mod needs_user;
 mod outside_replica;
 mod overrides;
 mod place;
@@ -132,10 +131,8 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
 fn hibernated_instances(cluster: &ValidatedCluster) -> Option<u32> {
     let published = &cluster.status;
     let kept = u32::from(published.upgrade.as_ref().is_some_and(|upgrade| upgrade.kept.is_some()));
-    // Releases up to 0.3.0 did not write the wanted number.
-    let of_earlier_release = || Some(published.instances).filter(|_| published.hibernated_instances.is_none());
     let before = published.wanted_instances.map(|wanted| if wanted > 0 { wanted + kept } else { 0 });
-    let before = before.or_else(of_earlier_release).filter(|count| *count > 0);
+    let before = before.filter(|count| *count > 0);
     before.or(published.hibernated_instances).filter(|_| cluster.instances == 0)
 }
 

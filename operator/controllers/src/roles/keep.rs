@@ -43,13 +43,10 @@ pub enum RolesError {
 }
 
 impl RolesError {
-    /// The primary lets no clients in yet or does not answer, or its agent is too old to know roles.
+    /// The primary lets no clients in yet or does not answer.
     #[must_use]
     pub fn is_too_early(&self) -> bool {
-        matches!(
-            self,
-            Self::Agent(AgentCallError::Refused { status: 404 | 409, .. } | AgentCallError::Unreachable { .. })
-        )
+        matches!(self, Self::Agent(AgentCallError::Refused { status: 409, .. } | AgentCallError::Unreachable { .. }))
     }
 }
 
@@ -124,16 +121,9 @@ pub async fn keep_roles(
     let answered = match known {
         Some(answered) => answered,
         None => {
-            let report = match client.apply_roles(&address, &request).await {
-                Err(AgentCallError::Refused { status: 404, .. }) if request.tenant.is_some() => {
-                    return waits(
-                        "the instances run a pgherd before 0.8.0, which can't keep namespaces apart: restart them",
-                    );
-                }
-                report => report?,
-            };
+            let report = client.apply_roles(&address, &request).await?;
             publish_changes(context, cluster, &report, context.roles.is_repeated(uid, &digest)).await;
-            let answered = list_problems(&request, report);
+            let answered = report.problems;
             let before = context.roles.note_answer(uid, primary, digest, now, answered.clone());
             let new = answered.iter().filter(|problem| !before.contains(problem) && !request.ends_migration);
             publish_refusals(context, cluster, new);
@@ -242,14 +232,6 @@ async fn publish_changes(context: &Context, cluster: &PostgresCluster, report: &
     }
 }
 
-/// The agent's problems, and what it is too old for.
-fn list_problems(request: &RolesRequest, report: RolesReport) -> Vec<RoleProblem> {
-    let unknown = request.roles.iter().filter(|role| role.has_external_password && report.replaced.is_none());
-    let message = "the instances run an older pgherd that does not know passwordPolicy: restart them";
-    let unknown = unknown.map(|role| RoleProblem::new(&role.name, Lack::Login, message));
-    unknown.chain(report.problems).collect()
-}
-
 /// The certificates of the CA that the cluster's connection Secrets are to have.
 pub(super) fn find_ca(context: &Context, cluster: &PostgresCluster) -> Option<String> {
     let of_cluster = context.watching(&cluster.namespace()?);
@@ -267,23 +249,4 @@ pub fn find_served_term(cluster: &PostgresCluster) -> Option<u64> {
     let status = cluster.status.as_ref()?;
     let serves = status.conditions.iter().any(|known| known.type_ == PRIMARY_AVAILABLE && known.status == Status::True);
     status.term.filter(|_| serves)
-}
-
-#[cfg(test)]
-mod tests {
-    use pgherd_core::postgres::roles::WantedRole;
-
-    use super::*;
-
-    #[test]
-    fn an_older_agent_gets_no_external_password_and_the_status_says_so() {
-        let role = WantedRole { name: "wiki".into(), has_external_password: true, ..WantedRole::default() };
-        let request = RolesRequest { roles: vec![role.with_password("first".into())], ..RolesRequest::default() };
-        assert!(serde_json::to_value(&request).unwrap()["roles"][0].get("password").is_none());
-        let problems = |answer: &str| list_problems(&request, serde_json::from_str(answer).unwrap());
-        assert!(problems(r#"{"problems": []}"#)[0].message.contains("restart"));
-        assert_eq!(problems(r#"{"problems": [], "replaced": []}"#), []);
-        let unspecific = problems(r#"{"problems": [{"role": "wiki", "message": "no"}], "replaced": []}"#);
-        assert_eq!(unspecific[0].lacks, Lack::Login);
-    }
 }

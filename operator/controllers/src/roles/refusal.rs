@@ -26,7 +26,6 @@ pub(crate) fn find_refusal(
     if let Some((field, why)) = list_bad_keys(role.spec.definition.secret.as_ref()).first() {
         return Some((Reason::RoleRefused, format!("spec.{field}: {why}")));
     }
-    // Older agents don't refuse this.
     why_not_ordinary(wanted).map(|why| (Reason::RoleRefused, why))
 }
 

@@ -4,14 +4,11 @@
 //! The status remembers that database, also after it was dropped. Where the status is new, as in a copy, the databases' records tell.
 
 use pgherd_core::agent_api::{ScriptRecord, ScriptsRequest};
-use pgherd_crds::{PostgresCluster, PostgresClusterStatus, v1alpha1::conditions::SCRIPTS_CURRENT};
+use pgherd_crds::PostgresClusterStatus;
 
-use crate::{
-    condition::Status,
-    context::{
-        declared_script::DeclaredScript,
-        scripts::{ScriptDatabases, ScriptsVerdict},
-    },
+use crate::context::{
+    declared_script::DeclaredScript,
+    scripts::{ScriptDatabases, ScriptsVerdict},
 };
 
 /// What is known of the scripts that are still in the spec. The operator's memory is ahead of the status.
@@ -51,17 +48,6 @@ pub(super) fn place_scripts(
     }
 }
 
-/// Whether a script may get the default database although the primary can't list its records. It may not if there is a choice of
-/// databases, and the spec has changed since an operator of 0.4.0 ran the scripts.
-pub(super) fn is_default_safe(cluster: &PostgresCluster, databases: &ScriptDatabases) -> bool {
-    let declared = cluster.spec.roles.iter().flatten().flat_map(|role| role.definition.databases.iter().flatten());
-    let condition = cluster.status.as_ref().and_then(|status| status.condition(SCRIPTS_CURRENT));
-    let has_run_this_spec = condition.is_some_and(|known| {
-        known.status != Status::Unknown && known.observed_generation == cluster.metadata.generation
-    });
-    declared.count() <= 1 || !databases.is_empty() || has_run_this_spec
-}
-
 fn names_database(scripts: &[DeclaredScript], name: &str) -> bool {
     scripts.iter().any(|script| script.plan.name == name && script.names_database)
 }
@@ -69,6 +55,7 @@ fn names_database(scripts: &[DeclaredScript], name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use pgherd_core::agent_api::Script;
+    use pgherd_crds::PostgresCluster;
     use serde_json::json;
 
     use super::*;
@@ -107,18 +94,6 @@ mod tests {
             };
             place_scripts(&mut request, &scripts, &Vec::from_iter(ran_in.into_iter().map(record)), &mut databases);
             assert_eq!([&request.scripts[0].plan.database, &databases["seed"]], [wanted; 2]);
-        }
-    }
-
-    #[test]
-    fn without_records_the_default_is_trusted_only_for_the_spec_that_has_run() {
-        let mut cluster = with_seed("");
-        cluster.metadata.generation = Some(2);
-        for (status, generation, is_safe) in [("True", 2, true), ("True", 1, false), ("Unknown", 2, false)] {
-            let condition = json!({"type": SCRIPTS_CURRENT, "status": status, "observedGeneration": generation,
-                "reason": "Current", "message": "", "lastTransitionTime": "2026-01-02T03:04:05Z"});
-            cluster.status = serde_json::from_value(json!({"conditions": [condition]})).unwrap();
-            assert_eq!(is_default_safe(&cluster, &ScriptDatabases::new()), is_safe, "{status} {generation}");
         }
     }
 }

@@ -7,12 +7,12 @@ mod texts;
 use std::{sync::Arc, time::Duration};
 
 use kube::{ResourceExt, runtime::controller::Action};
-use pgherd_core::agent_api::{ScriptRecord, ScriptsReport};
+use pgherd_core::agent_api::ScriptsReport;
 use pgherd_crds::PostgresCluster;
 use sha2::{Digest, Sha256};
 
 use self::{
-    databases::{is_default_safe, is_unplaced, place_scripts, recall_databases},
+    databases::{is_unplaced, place_scripts, recall_databases},
     masking::judge_masking,
     texts::read_texts,
 };
@@ -30,11 +30,7 @@ use crate::{
         roles::Verdict,
         scripts::{Answered, ScriptDatabases, ScriptsState, ScriptsVerdict},
     },
-    kubernetes::{
-        agent_client::{AgentAddress, AgentCallError, AgentClient},
-        primary::find_primary,
-        watched::Watched,
-    },
+    kubernetes::{agent_client::AgentCallError, primary::find_primary, watched::Watched},
     telemetry::error_chain,
 };
 
@@ -52,14 +48,8 @@ const LONGEST_PAUSE_MS: u64 = 600_000;
 enum ScriptsError {
     #[error("failed to read a Secret or ConfigMap of spec.scripts")]
     Read(#[from] kube::Error),
-    #[error("the instances run an older pgherd that does not know scripts: restart them")]
-    OldAgent,
-    #[error(
-        "the instances run an older pgherd that can't say where a script has run: restart them, or set each script's database"
-    )]
-    UnknownDatabases,
     #[error("failed to ask the primary")]
-    Agent(#[source] AgentCallError),
+    Agent(#[from] AgentCallError),
     #[error("failed to render the request")]
     Render(#[from] serde_json::Error),
 }
@@ -120,11 +110,7 @@ async fn advance(
     let mut texts = read_texts(&context.client, &cluster.namespace().unwrap_or_default(), scripts).await?;
     let mut records = Vec::new();
     if is_unplaced(&texts.request, scripts, databases) {
-        match list_records(&client, &address).await? {
-            Some(found) => records = found,
-            None if is_default_safe(cluster, databases) => {}
-            None => return Err(ScriptsError::UnknownDatabases),
-        }
+        records = client.list_script_records(&address).await?;
     }
     place_scripts(&mut texts.request, scripts, &records, databases);
     let digest = Sha256::digest(serde_json::to_vec(&(&texts, pod_uid, term))?).to_vec();
@@ -132,10 +118,7 @@ async fn advance(
     if let Some(before) = before.as_ref().filter(|before| still_holds(before, now_ms)) {
         return Ok(before.state.clone());
     }
-    let report = client.run_scripts(&address, &texts.request).await.map_err(|error| match error {
-        AgentCallError::Refused { status: 404, .. } => ScriptsError::OldAgent,
-        error => ScriptsError::Agent(error),
-    })?;
+    let report = client.run_scripts(&address, &texts.request).await?;
     let entry = |name: &str| describe_entry(name, scripts, databases);
     let state = match (report, texts.unreadable) {
         (ScriptsReport::Running { name }, _) => ScriptsState::Running(entry(&name)),
@@ -143,24 +126,13 @@ async fn advance(
         (ScriptsReport::Failed { name, why }, _) => ScriptsState::Failed(format!("{}: {why}", entry(&name))),
         (ScriptsReport::Done { .. }, Some(unreadable)) => ScriptsState::Failed(unreadable),
         (ScriptsReport::Done { outdated }, None) => {
-            let records = list_records(&client, &address).await?;
-            ScriptsState::Done {
-                outdated,
-                masking: judge_masking(&cluster.spec, scripts, &texts.of_copies, records.as_deref()),
-            }
+            let records = client.list_script_records(&address).await?;
+            ScriptsState::Done { outdated, masking: judge_masking(scripts, &texts.of_copies, &records) }
         }
     };
     let failures = before.map_or(0, |before| before.failures) + u32::from(matches!(state, ScriptsState::Failed(_)));
     context.scripts.note_answer(&uid, Answered { digest, state: state.clone(), at_ms: now_ms, failures });
     Ok(state)
-}
-
-/// None if the agent is too old to list them.
-async fn list_records(client: &AgentClient, primary: &AgentAddress) -> Result<Option<Vec<ScriptRecord>>, ScriptsError> {
-    match client.list_script_records(primary).await {
-        Err(AgentCallError::Refused { status: 404, .. }) => Ok(None),
-        records => records.map(Some).map_err(ScriptsError::Agent),
-    }
 }
 
 fn are_roles_applied(context: &Context, cluster: &PostgresCluster, term: Option<u64>) -> bool {

@@ -13,7 +13,7 @@ use super::{ASK_EVERY, SOON, SourceRoundError, is_passing};
 use crate::{
     context::{Context, sources::SourceMemory},
     declared_roles::{Declared, declare_cluster_role, declare_role},
-    kubernetes::agent_client::{AgentAddress, AgentCallError},
+    kubernetes::agent_client::AgentAddress,
     roles::{
         passwords::find_coming_password,
         refusal::{find_refusal, find_rival},
@@ -43,8 +43,6 @@ pub(super) async fn ask(
     for instance in list_instances(context, cluster) {
         let lockouts = match client.ask_clients(&instance, &question).await {
             Ok(report) => build_lockouts(report, &declared),
-            // Agents up to 0.10.0 can't tell, and the readiness must not wait for them.
-            Err(AgentCallError::Refused { status: 404, .. }) => Vec::new(),
             Err(error) if is_passing(&error) => continue,
             Err(error) => return Err(error.into()),
         };

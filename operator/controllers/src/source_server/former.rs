@@ -44,9 +44,6 @@ pub(super) async fn ask(
                 memory.findings.former_server = reported.map(describe).or(memory.findings.former_server.take());
                 return Ok(if is_refused { AFTER_REFUSAL } else { ASK_EVERY });
             }
-            Err(AgentCallError::Refused { status: 404, .. }) => {
-                "the instances run a pgherd before 0.11.0, which can't ask it".to_owned()
-            }
             Err(AgentCallError::Refused { status: 409, message, .. }) => message,
             Err(error) if is_passing(&error) => return Ok(SOON),
             Err(error) => return Err(error.into()),

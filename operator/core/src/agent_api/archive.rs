@@ -30,7 +30,7 @@ pub struct ArchiveStatus {
     /// Why the last attempt failed; none once one has succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_error: Option<String>,
-    /// The cause of `last_error`. None from agents up to 0.4.0.
+    /// The cause of `last_error`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_fault: Option<StoreFault>,
     /// That failure stays until somebody changes something: the archive is another cluster's, or has another file of that name.
@@ -48,14 +48,13 @@ pub struct ArchiveStatus {
     /// On any instance: segments that it wrote as primary, and that the archive has yet to get.
     #[serde(default)]
     pub left_over: u64,
-    /// The last term in which it counted them while another instance held the primary role; zero before the first such count. None from
-    /// agents up to 0.3.0.
+    /// The last term in which it counted them while another instance held the primary role; zero before the first such count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub left_over_term: Option<Term>,
     /// What can be restored from the store, as of the last look at it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub window: Option<RestorableWindow>,
-    /// What else that look found. None before the first one, and from an older agent.
+    /// What else that look found. None before the first one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub look: Option<ArchiveScan>,
     /// Why there is no window, where the store could not be looked through for half an hour.
@@ -93,7 +92,7 @@ pub struct ArchiveScan {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ArchiveFinding {
-    /// The cluster has no archive, or the instance had no reason to ask it. Agents up to 0.6.0 never say more.
+    /// The cluster has no archive, or the instance had no reason to ask it.
     #[default]
     NotAsked,
     /// The instance had a reason to ask, but the object store did not answer in time.
@@ -164,7 +163,7 @@ pub enum BackupVerdict {
         files: Vec<String>,
         /// How many there are.
         count: u32,
-        /// Where and why a replay stops, if the one file is there but can't be replayed. Operators up to 0.9.0 take it for missing.
+        /// Where and why a replay stops, if the one file is there but can't be replayed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         broken: Option<String>,
     },
@@ -223,10 +222,10 @@ pub struct RestorableWindow {
     /// The archive has WAL up to here, gaps aside; none when it has none yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest_lsn: Option<Lsn>,
-    /// None from an older agent.
+    /// Where the window ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<WindowEnd>,
-    /// Files that are missing behind older backups; of many, the first ones. An older agent's window can span them.
+    /// Files that are missing behind older backups; of many, the first ones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<String>,
     /// How many there are.
@@ -246,18 +245,6 @@ pub struct EarlyBackup {
     pub lsn: Lsn,
 }
 
-/// What `POST /v1/archive-barrier` is asked for besides: the WAL of a backup. Only agents without `/v1/backup-check` read it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct WalSpan {
-    /// The timeline it was taken on.
-    pub timeline: TimelineId,
-    /// Where its replay begins.
-    pub start_lsn: Lsn,
-    /// Where it is consistent.
-    pub stop_lsn: Lsn,
-}
-
 /// `POST /v1/archive-barrier` answers with this: the primary wrote a record, switched segments and waited (bounded)
 /// until the archive had everything up to `lsn`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -269,7 +256,4 @@ pub struct ArchiveBarrier {
     pub timeline: TimelineId,
     /// The archive has it.
     pub archived: bool,
-    /// What the archive lacks of the span that was asked for, if the agent looks for it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub missing: Option<Vec<String>>,
 }

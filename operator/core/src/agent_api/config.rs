@@ -235,7 +235,7 @@ pub struct InstanceConfig {
     pub size: InstanceSize,
     /// Where the first data directory comes from.
     pub bootstrap: Bootstrap,
-    /// `spec.backup.restoreOnCreate`. It is no variant of `bootstrap`, because earlier agents could not parse one.
+    /// `spec.backup.restoreOnCreate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume: Option<ResumeConfig>,
     /// `synchronous.mode` is `Preferred`: the operator lets a primary write without the replicas that are not there.

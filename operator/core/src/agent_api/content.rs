@@ -73,14 +73,9 @@ impl fmt::Display for Defect {
 }
 
 impl InstanceStatus {
-    /// What the volume holds. For an agent up to 0.5.0 this is derived from its other fields.
+    /// What the volume holds. It is unknown if the agent does not say.
     #[must_use]
     pub fn volume_content(&self) -> VolumeContent {
-        match self.content {
-            Some(content) => content,
-            None if self.member.is_some() || self.system_id.is_some() => VolumeContent::Data,
-            None if self.has_no_data => VolumeContent::Empty,
-            None => VolumeContent::Unknown,
-        }
+        self.content.unwrap_or(VolumeContent::Unknown)
     }
 }

@@ -1,4 +1,4 @@
-//! What an instance has found out about faults that clients notice although PostgreSQL runs. Agents of earlier versions report none of it.
+//! What an instance has found out about faults that clients notice although PostgreSQL runs.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -34,7 +34,7 @@ pub struct Health {
     /// The instance may miss rows in trigram indexes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_processor: Option<OtherProcessor>,
-    /// None from agents up to 0.11.0, which rebuild no indexes.
+    /// None from agents of 0.11.0, which rebuild no indexes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub indexes: Option<super::IndexReport>,
     /// How often a page of this data directory has failed its checksum.
@@ -81,7 +81,7 @@ pub struct Health {
     /// The client that has posed as an instance last, if that was within the last ten minutes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub foreign_voter: Option<String>,
-    /// On a primary with `spec.outsideReplica`. None from agents up to 0.10.0.
+    /// On a primary with `spec.outsideReplica`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outside_replica: Option<super::OutsideReplicaReport>,
     /// The last time that the agent restored pgherd's own roles and grants.
@@ -99,7 +99,7 @@ pub struct Health {
     /// On a primary: what has held WAL or transaction IDs for long. Each is a sentence with the statement that ends it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cleanup_blockers: Vec<String>,
-    /// The logical replication slots by name. None while PostgreSQL does not say, and from agents up to 0.7.0.
+    /// The logical replication slots by name. None while PostgreSQL does not say.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slots: Option<BTreeMap<String, super::SlotState>>,
     /// Why one of its volumes is of no use at present.
@@ -114,7 +114,7 @@ pub struct Health {
     /// On a primary that stops cleanly, or has done so: how many milliseconds ago it stopped serving its clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped_ms: Option<u64>,
-    /// None if warming is turned off, and from agents up to 0.8.0.
+    /// None if warming is turned off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warming: Option<super::Warming>,
 }

@@ -4,10 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::postgres::roles::WantedRole;
 
-/// The same request goes here if the user has set one of its options, because an agent before 0.11.0 would ignore them.
+/// Where a [`MigrationRequest`] goes. An operator of 0.11.0 sends one without options to `/v1/migration`.
 pub const MIGRATION_WITH_OPTIONS_PATH: &str = "/v2/migration";
 
-/// `POST /v1/migration`: what the primary is to bring about. Asked again and again. No `Debug`: it holds passwords.
+/// What the primary is to bring about. Asked again and again. No `Debug`: it holds passwords.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationRequest {

@@ -32,7 +32,7 @@ use serde::{Deserialize, Serialize};
 
 pub use archive::{
     ArchiveBarrier, ArchiveFinding, ArchiveScan, ArchiveStatus, BackupCheck, BackupVerdict, EarlierDatabase,
-    EarlyBackup, RestorableWindow, WalSpan, WindowEnd,
+    EarlyBackup, RestorableWindow, WindowEnd,
 };
 pub use config::{
     Bootstrap, HbaEntry, InstanceConfig, InstanceSize, RecoveryTarget, ReplicaLogin, ReplicaSourcePolicy, Timings,
@@ -75,7 +75,6 @@ pub use status::{
     UpstreamSilence, VolumeRoom,
 };
 pub use upgrade::{UpgradeAnswer, UpgradeLosses, UpgradeQuestion, UpgradeReport};
-pub use version::Feature;
 pub use warming::{PagesRequest, Warming};
 pub use work::{Work, WorkKind};
 

@@ -1,4 +1,4 @@
-//! What the operator asks an agent about a move by streaming, and what a primary says of its outside replica. Earlier agents answer 404.
+//! What the operator asks an agent about a move by streaming, and what a primary says of its outside replica.
 
 use std::{collections::BTreeMap, time::Duration};
 

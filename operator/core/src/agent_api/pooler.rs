@@ -59,14 +59,10 @@ pub struct PoolerConfig {
     /// Clients are let in without TLS as well.
     #[serde(default)]
     pub plain_clients: bool,
-    /// Clients are shown the certificate of [`super::paths::POOLER_TLS`], and not the servers'. Only poolers up to 0.10.0 read this.
-    /// Later ones look for the mount, because a running pod does not get a new one.
-    #[serde(default)]
-    pub has_own_certificate: bool,
     /// `spec.monitoring` is set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub serves_metrics: bool,
-    /// How many pods share PostgreSQL's connections. An operator up to 0.10.0 does not say that.
+    /// How many pods share PostgreSQL's connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instances: Option<u32>,
     /// How many instances of PostgreSQL the cluster has.

@@ -1,4 +1,4 @@
-//! What a pooler tells the operator. Poolers up to 0.10.0 answer these paths with 404.
+//! What a pooler tells the operator.
 
 use std::collections::{BTreeMap, BTreeSet};
 

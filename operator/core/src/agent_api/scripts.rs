@@ -56,7 +56,7 @@ pub struct ScriptsRequest {
     pub scripts: Vec<Script>,
 }
 
-/// `POST /v1/script-records` lists these: a database says that a script has run in it. Agents of 0.4.0 don't know that path.
+/// `POST /v1/script-records` lists these: a database says that a script has run in it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScriptRecord {

@@ -15,7 +15,7 @@ pub struct StandbyConfig {
     /// It ends once a follower meets this demand.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promote: Option<Demand>,
-    /// The source is a running server instead of an archive. The bootstrap is `Initdb` then, for which earlier agents find no source.
+    /// The source is a running server instead of an archive. The bootstrap is `Initdb` then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<SourceServerConfig>,
 }
@@ -86,7 +86,7 @@ pub struct Readiness {
     pub obstacles: Vec<String>,
     /// These don't.
     pub differences: Vec<String>,
-    /// None from agents up to 0.10.0.
+    /// None while that is not known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub way_back: Option<super::WayBack>,
 }

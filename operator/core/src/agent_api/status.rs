@@ -200,7 +200,7 @@ pub struct InstanceStatus {
     pub pod_uid: String,
     /// Chosen at this start of the agent.
     pub boot_nonce: String,
-    /// The agent's release, for [`Self::supports`]. Agents up to 0.9.0 don't send this.
+    /// The agent's release, for [`Self::is_agent_outdated`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_version: Option<String>,
     /// The data directory; none while there is none.
@@ -209,16 +209,16 @@ pub struct InstanceStatus {
     /// The agent has looked at its volume and found no complete data directory. That does not prove that the volume is empty.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_no_data: bool,
-    /// What its volume holds. Agents up to 0.5.0 don't send this, so decisions use [`Self::volume_content`].
+    /// What its volume holds. Decisions use [`Self::volume_content`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub content: Option<VolumeContent>,
-    /// A folder beside its data directory that may hold commits which exist nowhere else. Agents up to 0.5.0 don't send this.
+    /// A folder beside its data directory that may hold commits which exist nowhere else.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept_folder: Option<String>,
-    /// The restores that its volume remembers. Agents up to 0.5.0 don't send this, and drop that list from the register.
+    /// The restores that its volume remembers; none until it has read them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_restores: Option<UsedRestores>,
-    /// [`super::InstanceConfig::revision`] of what it works with; none from agents of earlier versions.
+    /// [`super::InstanceConfig::revision`] of what it works with; none until it has read one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<String>,
     /// What it is doing.
@@ -279,7 +279,7 @@ pub struct InstanceStatus {
     /// Progress of a running restore or clone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<CopyProgress>,
-    /// What PostgreSQL has been doing for more than a moment. Agents up to 0.6.0 don't send this.
+    /// What PostgreSQL has been doing for more than a moment.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub work: Option<Work>,
     /// The archiver, on the primary.
@@ -359,10 +359,10 @@ pub struct InstanceStatus {
     /// Set on an instance of a standby cluster, and on a volume that such an instance has left.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follower: Option<FollowerStatus>,
-    /// The agent knows [`crate::cluster::retirement`]. An earlier one would take that order for a switchover.
+    /// Always true. Only an operator of 0.11.0 reads it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub can_retire: bool,
-    /// None from agents up to 0.5.0, which don't know `spec.backup.restoreOnCreate`.
+    /// What it has found out for `spec.backup.restoreOnCreate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume: Option<ResumeStatus>,
     /// The answer to [`super::InstanceConfig::former_token`], once the agent has asked the archive.
@@ -371,7 +371,7 @@ pub struct InstanceStatus {
     /// It refuses clients because of [`super::InstanceConfig::awaits_masking`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_masking: bool,
-    /// [`Self::digest`] as the agent computes it; none from an agent without `POST /v1/changes`.
+    /// [`Self::digest`] as the agent computes it, for `POST /v1/changes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<u64>,
 }

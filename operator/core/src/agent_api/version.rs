@@ -1,34 +1,21 @@
-//! What an agent can do, according to the version that it reports. An agent keeps its version until its pod restarts.
+//! The only place that tells whether an agent is too old for this operator. An agent keeps its version until its pod restarts.
+//!
+//! The status of an outdated agent lacks fields, so it proves nothing that a deletion needs.
 
 use super::InstanceStatus;
 
-/// Something that earlier agents can't do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Feature {
-    /// The rules of `pgHba` know groups, lists and keywords, and apply to the superuser.
-    HbaForms,
-    /// It says which certificates it uses, and ends the sessions of a withdrawn CA.
-    CaReplacement,
-}
+/// The previous release. `make drift` compares it with the changelog.
+const OLDEST_SUPPORTED: [u32; 3] = [0, 11, 0];
 
-impl Feature {
-    /// The first release that has it.
-    fn since(self) -> [u32; 3] {
-        match self {
-            Self::HbaForms | Self::CaReplacement => [0, 10, 0],
-        }
-    }
-
-    fn is_in(self, version: &str) -> bool {
-        version.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok()).ge(self.since())
-    }
+fn is_supported(version: &str) -> bool {
+    version.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok()).ge(OLDEST_SUPPORTED)
 }
 
 impl InstanceStatus {
-    /// Whether this agent is new enough for the feature.
+    /// Whether the agent is older than the oldest supported release, or does not say its version.
     #[must_use]
-    pub fn supports(&self, feature: Feature) -> bool {
-        self.agent_version.as_deref().is_some_and(|version| feature.is_in(version))
+    pub fn is_agent_outdated(&self) -> bool {
+        !self.agent_version.as_deref().is_some_and(is_supported)
     }
 }
 
@@ -38,8 +25,10 @@ mod tests {
 
     #[test]
     fn versions_are_compared_by_their_numbers() {
-        let has = |version| Feature::HbaForms.is_in(version);
-        assert_eq!(["0.10.0", "0.10.1-rc.1", "1.0.0"].map(has), [true; 3]);
-        assert_eq!(["0.9.0", "0.9.11", ""].map(has), [false; 3]);
+        assert_eq!(
+            ["0.11.0", "0.11.1-rc.1", "0.12.0", "1.0.0", env!("CARGO_PKG_VERSION")].map(is_supported),
+            [true; 5]
+        );
+        assert_eq!(["0.10.0", "0.10.12", "0.9.0", ""].map(is_supported), [false; 4]);
     }
 }

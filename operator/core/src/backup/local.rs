@@ -30,7 +30,7 @@ pub struct LocalBackupRequest {
     /// Kilobytes per second that are read at most.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_rate: Option<u32>,
-    /// Who makes the backup. Agents up to 0.5.0 do not record it.
+    /// Who makes the backup.
     #[serde(default, skip_serializing_if = "Maker::is_unknown")]
     pub made_by: Maker,
 }

@@ -26,7 +26,7 @@ pub enum Maker {
     Operator,
     /// A user created its Backup object.
     User,
-    /// It was made without Kubernetes or by a release before 0.6.0, or a later release has written another kind.
+    /// The record names no maker, as after a backup without Kubernetes, or it names an unknown kind.
     #[default]
     #[serde(other)]
     Unknown,

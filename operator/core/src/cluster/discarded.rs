@@ -14,7 +14,7 @@ impl Register {
     /// The newest restore in place whose data has served.
     #[must_use]
     pub fn completed_restore(&self) -> Option<CompletedRestore> {
-        // An operator up to 0.5.0 has left a restore in the register when it upgraded the data.
+        // A stored register can still have a restore from before the upgrade of the data.
         let upgraded_in =
             self.upgrade.as_ref().filter(|mark| mark.former_system_id.is_some()).and_then(|mark| mark.term);
         self.marked_restore()

@@ -88,7 +88,7 @@ impl Undecided<'_> {
         )
     }
 
-    /// A sentence on what the winner lacks. Agents up to 0.8.0 don't report the figures.
+    /// A sentence on what the winner lacks, if the figures are known.
     fn describe_loss(&self, mark: Mark) -> Option<String> {
         let replayed = self.view.pods.get(self.winner.pod.as_str())?.status?.health.replayed?;
         let count = mark.next_xid?.saturating_sub(replayed.next_xid).max(1);

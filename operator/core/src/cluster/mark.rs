@@ -25,17 +25,17 @@ pub struct Mark {
     /// As many voters had this as a commit waits for, so every successor must have it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acknowledged: Option<WalPoint>,
-    /// Every replica that was streaming had this. Agents up to 0.7.0 don't write it.
+    /// Every replica that was streaming had this. None if that is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub streamed: Option<WalPoint>,
-    /// Every replica that has streamed within the last minute had this. Agents up to 0.7.0 don't write it.
+    /// Every replica that has streamed within the last minute had this. None if that is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overdue: Option<WalPoint>,
-    /// No commit and no prepared transaction lies between this and `flushed`. None if that is unknown. Agents up to 0.8.0 drop it
-    /// whenever they write a mark, so it is never older than `flushed`.
+    /// No commit and no prepared transaction lies between this and `flushed`. None if that is unknown. It is never older
+    /// than `flushed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub committed: Option<WalPoint>,
-    /// An earlier holder had flushed this, and its successor lacks it. Only the register's mark has it. Agents up to 0.9.0 drop it.
+    /// An earlier holder had flushed this, and its successor lacks it. Only the register's mark has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub given_up: Option<WalPoint>,
     /// The transaction ID after the last one that had ended. It is used only to tell a user the size of a loss.
@@ -102,7 +102,7 @@ impl Mark {
 }
 
 impl Register {
-    /// The mark of the last decision. An agent up to 0.6.0 drops it from the register, and only the present term counts then.
+    /// The mark of the last decision. If the register has none, only the present term counts.
     #[must_use]
     pub fn decided_mark(&self) -> Mark {
         self.mark.unwrap_or(Mark::of_new_data(self.term))

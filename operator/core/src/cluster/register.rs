@@ -31,7 +31,7 @@ pub struct Position {
     pub flushed: Lsn,
     /// How far it may come without another renewal, by [`crate::cluster::wal_rate`].
     pub limit: Lsn,
-    /// What no primary may lack. Agents up to 0.6.0 write none, and leave an earlier one as it is.
+    /// What no primary may lack. It can be missing, or be of an earlier term.
     pub mark: Option<Mark>,
 }
 

@@ -29,6 +29,9 @@ pub enum RemovalError {
     /// It is the only copy of the data of before a major upgrade.
     #[error("it is the way back from the last upgrade")]
     WayBack,
+    /// Its report leaves out what the other checks need.
+    #[error("its agent is too old to tell whether the volume has data that exists nowhere else")]
+    AgentOutdated,
     /// The primary is no copy of this data.
     #[error("it holds data that is not known to belong to this database")]
     OtherDatabase,

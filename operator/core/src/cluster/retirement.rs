@@ -117,8 +117,8 @@ fn await_token(view: &ClusterView<'_>, observation: &Observation) -> RetirementS
 
 /// What would leave the cluster stopped without a token.
 fn find_obstacle(view: &ClusterView<'_>, primary: &InstanceStatus) -> Option<String> {
-    if !primary.can_retire {
-        return Some(format!("{} runs an earlier version of pgherd: annotate pgherd.dev/restart=now", primary.pod));
+    if primary.is_agent_outdated() {
+        return Some(format!("the agent of {} is outdated: annotate pgherd.dev/restart=now", primary.pod));
     }
     if let Some(error) = &primary.archive.last_error {
         return Some(format!("WAL is not archived: {error}"));
@@ -148,7 +148,7 @@ mod tests {
 
     fn primary() -> InstanceStatus {
         let status = json!({"pod": "a", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Primary", "postgresUp": true,
-            "isPrimary": true, "term": 1, "sealedTerm": 0, "receivedLsn": "0/800", "canRetire": true});
+            "isPrimary": true, "term": 1, "sealedTerm": 0, "receivedLsn": "0/800", "agentVersion": "0.11.0"});
         let mut status: InstanceStatus = serde_json::from_value(status).unwrap();
         status.archive.last_archived_lsn = Some(Lsn(0x800));
         status
@@ -173,7 +173,7 @@ mod tests {
         assert_eq!(decide(&primary(), Some(0x800)), RetirementStep::Prove(Lsn(0x800)));
         assert!(matches!(decide(&primary(), Some(0x700)), RetirementStep::Order(next) if next.retirement().is_some()));
         let obstacles: [fn(&mut InstanceStatus); 3] = [
-            |it| it.can_retire = false,
+            |it| it.agent_version = None,
             |it| it.archive.left_over = 1,
             |it| it.archive.last_error = Some("down".into()),
         ];

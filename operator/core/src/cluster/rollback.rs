@@ -5,7 +5,7 @@
 //! The restoring agent removes that record by a compare-and-swap before its data may serve, and the operator rolls back by a compare-and-swap
 //! too. Only one of the two can succeed.
 //!
-//! An agent of an earlier release drops the record with its first renewal, before it touches its volume. Such a restore has no way back.
+//! A restore whose register lacks that record has no way back.
 
 use serde::{Deserialize, Serialize};
 

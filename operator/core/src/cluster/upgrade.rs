@@ -236,7 +236,7 @@ fn find_upgraded_version(register: &Register, status: &InstanceStatus) -> Option
     }
     match &status.upgraded {
         Some(report) => (report.former_system_id == *present).then_some(report.version),
-        // Agents of earlier releases send no report.
+        // Upgraded data can lack the report.
         None => register.upgrade_of_term().filter(|_| status.term == register.term).map(|mark| mark.version),
     }
 }

@@ -35,7 +35,7 @@ pub enum ComparisonLine {
     Reading { database: String, table: String, number: usize, total: usize },
     /// It has ended.
     Table(ComparedTable),
-    /// The objects and grants of one database that differ. Only `--schemas` prints this line, because older plugins can't read it.
+    /// The objects and grants of one database that differ. Only `--schemas` prints this line.
     Schema { database: String, differences: Vec<String> },
     /// The databases of the source that have tables and are not copied. Only `--schemas` prints this line.
     LeftBehind { databases: Vec<String> },

@@ -6,7 +6,7 @@
 mod check;
 mod names;
 
-pub use self::check::{HbaError, is_cidr, list_changed_rules, list_lacking_forms, validate_hba};
+pub use self::check::{HbaError, is_cidr, list_lacking_forms, validate_hba};
 use self::names::{Field, Names};
 use super::{
     quote::quote_hba_field,

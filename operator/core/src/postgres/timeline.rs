@@ -50,7 +50,7 @@ fn lower_switches(mut ancestors: Vec<HistoryEntry>) -> Vec<HistoryEntry> {
     ancestors
 }
 
-/// Older agents report the switch points as the file has them.
+/// The switch points may be written as the history file has them.
 fn deserialize_ancestors<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<HistoryEntry>, D::Error> {
     Vec::deserialize(from).map(lower_switches)
 }

@@ -28,7 +28,7 @@ use crate::{
 /// A step waits this long for an upload to let go of the records. It holds up a seal meanwhile.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The file. Agents up to 0.7.0 read only its newest record.
+/// The file.
 #[derive(Serialize, Deserialize)]
 struct RecordFile {
     #[serde(flatten)]
@@ -149,7 +149,7 @@ fn read(layout: &Layout) -> Result<Vec<TailRecord>, VolumeError> {
         }
         Stored::Unreadable(error) => return Err(error),
     };
-    // An agent up to 0.7.0 copied a tail that the store did not get to this folder.
+    // A stored record without these fields means that a tail which the store did not get is in this folder.
     let is_older = newest.source.is_none() && newest.report.custody.is_none() && newest.report.kept_at.is_none();
     if is_older && newest.report.lost.is_some() && may_exist(&Kind::DivergentWal.within(&layout.volume)) {
         newest.report.custody = Some(Custody::Copy { folder: Kind::DivergentWal.name().to_owned() });

@@ -74,7 +74,7 @@ pub fn release_numbers(pgdata: &Path) {
     let folder = pgdata.join("pg_wal");
     for name in list_for_cleanup(&folder).into_iter().rev().filter(|name| name.ends_with(".history")) {
         let path = folder.join(&name);
-        // A power cut could leave the placeholder of an agent up to 0.6.0 empty. A real history is never empty.
+        // A volume can have a placeholder that a power cut has left empty. A real history is never empty.
         if !fs::read(&path).is_ok_and(|content| content.is_empty() || content == PLACEHOLDER.as_bytes()) {
             return;
         }

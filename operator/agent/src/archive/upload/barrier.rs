@@ -69,5 +69,5 @@ pub async fn pass_archive_barrier(agent: &Agent) -> Result<ArchiveBarrier, Barri
             sleep(Duration::from_millis(100)).await;
         }
     }
-    Ok(ArchiveBarrier { lsn, timeline, archived, missing: None })
+    Ok(ArchiveBarrier { lsn, timeline, archived })
 }

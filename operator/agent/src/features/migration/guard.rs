@@ -16,7 +16,7 @@ pub(super) async fn is_guarded(session: &Session) -> Result<bool, SqlError> {
     Ok(!list_installed(session).await?.is_empty())
 }
 
-/// Replaces the guard of 0.10.0, which damages indexes.
+/// Replaces a guard of the first format, which a database may still have, and which damages indexes.
 pub(super) async fn renew(session: &Session) -> Result<(), SqlError> {
     let (installed, [newest, ..]) = (list_installed(session).await?, TRIGGERS);
     if installed.is_empty() || installed.iter().any(|name| name == newest) {

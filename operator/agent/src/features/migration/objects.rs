@@ -57,7 +57,7 @@ fn render_schema(source_name: &str) -> String {
     format!("{CREATE_SCHEMA}; COMMENT ON SCHEMA {NAME} IS {}", quote_literal(source_name))
 }
 
-/// What the session's database is called on the source. Before 0.11.0, it always kept its name.
+/// What the session's database is called on the source. Without a record, it has the same name there.
 pub(super) async fn observe_source_name(own: &Session) -> Result<String, SqlError> {
     let query =
         "SELECT coalesce(obj_description('pgherd_migration'::regnamespace, 'pg_namespace'), current_database()::text)";

@@ -1,6 +1,6 @@
 //! The records of the scripts that have run in a database. They must follow the data through failovers and restores, and a table would
 //! also follow it to the subscribers of a publication `FOR ALL TABLES`. So a record is the comment of an empty domain in the schema
-//! `pgherd_scripts`, and the view `pgherd_scripts.runs` shows the records to people and to agents of 0.4.0.
+//! `pgherd_scripts`, and the view `pgherd_scripts.runs` shows the records to people.
 
 use jiff::Timestamp;
 use pgherd_core::{
@@ -63,7 +63,7 @@ impl Record {
     }
 }
 
-/// The records of all databases, oldest first. On the way it converts the tables of 0.4.0, also where no script runs any more.
+/// The records of all databases, oldest first. On the way it converts records that are stored in a table, also where no script runs any more.
 pub(super) async fn list_all(layout: &Layout) -> Result<Vec<ScriptRecord>, ScriptError> {
     let mut found = Vec::new();
     for database in list_databases(layout).await? {
@@ -107,7 +107,7 @@ pub(super) async fn list_other_owners(admin: &Session) -> Result<Vec<String>, Sq
     Ok(admin.query(OTHER_OWNERS, &[]).await?.iter().map(|row| row.get(0)).collect())
 }
 
-/// In 0.4.0, `pgherd_scripts.runs` was a table.
+/// In the first format, `pgherd_scripts.runs` is a table.
 pub(super) async fn has_old_table(admin: &Session) -> Result<bool, SqlError> {
     Ok(admin.query(RUNS_IS_TABLE, &[]).await?.iter().any(|row| row.get(0)))
 }

@@ -34,7 +34,7 @@ const LEVEL: i32 = 1;
 struct Contents {
     /// The last checkpoint of the former server.
     stopped_at: Lsn,
-    /// An earlier release has left this out.
+    /// A stored record can lack this.
     #[serde(default)]
     stopped_with: Option<Checkpoint>,
     /// The users' files with their sizes.

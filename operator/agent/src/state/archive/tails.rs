@@ -27,7 +27,7 @@ pub struct Tail {
     /// False if the WAL is gone or damaged. The tail may then have gone on behind `end`.
     pub is_end_known: bool,
     /// The WAL is damaged, but what is left of it has every commit that the last checkpoint has. So the data directory has no more than
-    /// these files. Agents up to 0.8.0 did not note that.
+    /// these files. A stored record can lack this.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_rest_enough: bool,
 }
@@ -52,7 +52,7 @@ pub struct TailRecord {
     pub member: MemberId,
     #[serde(rename = "tail")]
     pub report: DivergentTail,
-    /// What a later attempt to save it needs. Agents up to 0.7.0 did not note that.
+    /// What a later attempt to save it needs. A stored record can lack this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Tail>,
 }

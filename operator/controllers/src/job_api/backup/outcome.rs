@@ -50,7 +50,6 @@ pub struct BackupSummary {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
     /// Backups that a restore needs, with this one.
-    #[serde(default = "alone")]
     pub chain_length: u32,
     /// Why it is a full one although an incremental one was wanted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -58,7 +57,7 @@ pub struct BackupSummary {
     /// Why no instance can be restored from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by_hand_reason: Option<String>,
-    /// The level of zstd; a process of an earlier version does not say.
+    /// The level of zstd.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub level: Option<i32>,
     /// The data directory was read from its files, not sent by the server.
@@ -67,11 +66,6 @@ pub struct BackupSummary {
     /// Peak resident memory of the process in bytes, where the kernel tells it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peak_rss_bytes: Option<u64>,
-}
-
-/// What a Job of an earlier version made.
-fn alone() -> u32 {
-    1
 }
 
 /// Why a backup failed.

@@ -1,8 +1,8 @@
 //! Writes a status whole: afterwards it has exactly the given fields, whoever wrote it before.
 //!
 //! A server-side apply removes only the fields that its own manager has set alone. The fields of a backup's Job, of a tool that restored
-//! the object, or of a release up to 0.8.0 would stay. So the answer is checked, and a status with leftovers is replaced. Replacing it
-//! every time would take the fields from the manager, and after a rollback the earlier release could not remove them.
+//! the object, or that a patch has written, would stay. So the answer is checked, and a status with leftovers is replaced. Replacing it
+//! every time would take the fields from the manager, and after a rollback the previous release could not remove them.
 
 use kube::{
     api::{GetParams, ObjectMeta, Patch, PatchParams},

@@ -201,7 +201,6 @@ fn render_config(cluster: &ValidatedCluster, pooler: &ValidatedPooler) -> Result
         skips_reset: pooler.skips_reset,
         major_version: cluster.served_version(),
         plain_clients: cluster.plain_clients,
-        has_own_certificate: pooler.tls_secret.is_some(),
         serves_metrics: cluster.monitoring.is_some(),
         instances: Some(pooler.instances),
         servers: cluster.instances,

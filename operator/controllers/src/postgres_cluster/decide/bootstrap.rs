@@ -83,10 +83,7 @@ fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: 
     let has_begun = |pod: &ObservedPod| pod.status().is_some_and(|it| it.volume_content() == VolumeContent::Unfinished);
     match answering.min_by_key(|pod| (!has_begun(pod), pod.ordinal)) {
         Some(pod) if cluster.resume.is_some() && !knows_of_resume(pod) => {
-            plan.note = Some(format!(
-                "waiting for {} to learn of spec.backup.restoreOnCreate. If it runs an earlier pgherd, delete the pod",
-                pod.name
-            ));
+            plan.note = Some(format!("waiting for {} to learn of spec.backup.restoreOnCreate", pod.name));
         }
         Some(pod) => {
             let first = register_bootstrapped(register, &pod.name, &pod.uid, cluster.first_acks());

@@ -58,7 +58,7 @@ pub fn is_about_to_serve(input: &PlanInput<'_>) -> bool {
 
 /// The register with the ids of restores that only a volume or the status knows, so that every volume gets them.
 fn recall_restores(input: &PlanInput<'_>, primary: &InstanceStatus) -> Option<Register> {
-    // An agent up to 0.5.0 would drop them again with each renewal.
+    // Only a primary that reports its own list is known to keep them in the register.
     primary.used_restores.as_ref()?;
     let (register, used_restores) = (input.view.register, list_used(input.cluster, input.view));
     (used_restores != register.list_used_restores()).then(|| Register { used_restores, ..register.clone() })

@@ -146,12 +146,9 @@ mod tests {
     }
 
     #[test]
-    fn an_agent_of_an_earlier_release_must_have_looked_too() {
-        let action = |has_no_data| {
-            outcome(&beside(InstanceStatus { has_no_data, ..empty_agent(0) }, VolumeContent::Unfinished)).0
-        };
-        assert_eq!(action(false), Action::Nothing);
-        assert!(matches!(action(true), Action::Change { kind: ChangeKind::Bootstrap, .. }));
+    fn a_status_without_content_proves_no_empty_volume() {
+        let first = InstanceStatus { content: None, ..empty_agent(0) };
+        assert_eq!(outcome(&beside(first, VolumeContent::Unfinished)).0, Action::Nothing);
     }
 
     #[test]
@@ -168,7 +165,8 @@ mod tests {
 
     #[test]
     fn the_status_says_why_an_agent_has_not_read_its_volume() {
-        let denied = InstanceStatus { has_no_data: false, message: "Permission denied".into(), ..empty_agent(0) };
+        let (content, message) = (Some(VolumeContent::Unknown), "Permission denied".into());
+        let denied = InstanceStatus { has_no_data: false, content, message, ..empty_agent(0) };
         let plan = decide(&validated(MINIMAL), &beside(denied, VolumeContent::Empty), &mut Memory::default(), at(1));
         assert!(plan.note.unwrap().contains("Missing: shop-0 (Permission denied)."));
     }

@@ -1,5 +1,5 @@
-//! Removes the tracking keys of GitOps tools from the volume claims. Releases up to 0.5.0 put them there, and their StatefulSets still put
-//! them on each new claim, because claim templates can't be changed.
+//! Removes the tracking keys of GitOps tools from the volume claims. A stored StatefulSet can have them in its claim templates, which can't be changed,
+//! and then puts them on each new claim.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,9 @@
-//! The parts of a spec that have to wait for the cluster: the image of a major upgrade, and a lower number of instances.
+//! The parts of a spec that have to wait for the cluster: the image of a major upgrade, a lower number of instances, and the default mode.
 
 use std::borrow::Cow;
 
 use pgherd_core::cluster::{changes::Change, register::Register};
+use pgherd_crds::v1alpha1::postgres_cluster::SynchronousMode;
 
 use super::LossOrder;
 use crate::postgres_cluster::{
@@ -10,17 +11,29 @@ use crate::postgres_cluster::{
         changes::{claims::find_claim_in_the_way, turn::find_turn},
         retirement::count_retiring,
     },
-    observe::Observed,
+    observe::{Observed, outdated::list_outdated_agents},
     validate::{InstancesKept, PendingUpgrade, ValidatedCluster},
 };
 
 /// The spec without the changes that the cluster is not ready for.
 #[must_use]
 pub fn fit_to_cluster<'a>(cluster: &'a ValidatedCluster, observed: &Observed) -> Cow<'a, ValidatedCluster> {
-    match hold_back(cluster, observed.register()) {
+    let mut held = hold_back(cluster, observed.register());
+    if stays_asynchronous(cluster, observed) {
+        let held = held.to_mut();
+        (held.synchronous_mode, held.acks) = (SynchronousMode::Off, 0);
+    }
+    match held {
         Cow::Borrowed(cluster) => keep_instances(cluster, observed),
         Cow::Owned(held) => Cow::Owned(keep_instances(&held, observed).into_owned()),
     }
+}
+
+/// The default mode begins only when the primary answers and no agent is outdated, because its failover relies on what agents report.
+fn stays_asynchronous(cluster: &ValidatedCluster, observed: &Observed) -> bool {
+    let is_off = cluster.status.effective.as_ref().is_some_and(|it| it.synchronous_mode == SynchronousMode::Off);
+    let is_unknown = observed.holder_pod().or(observed.pods.first()).is_some_and(|pod| pod.status().is_none());
+    cluster.is_mode_default && is_off && (is_unknown || !list_outdated_agents(observed, &cluster.status).is_empty())
 }
 
 /// The cluster as it runs until its data has the version that is asked for.

@@ -28,7 +28,7 @@ impl Round<'_> {
         let Some(primary) = self.observed.holder_pod().and_then(|pod| pod.address(self.cluster)) else { return };
         let agents = Arc::clone(&self.agents);
         drop(tokio::spawn(async move {
-            if let Err(error) = agents.archive_barrier(&primary, None).await {
+            if let Err(error) = agents.archive_barrier(&primary).await {
                 tracing::warn!(error = error_chain(&error), "failed to have the primary archive its WAL");
             }
         }));

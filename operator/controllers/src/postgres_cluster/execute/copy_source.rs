@@ -18,7 +18,7 @@ impl Round<'_> {
         let (Some((_, client)), Some((_, primary))) = (client, find_primary(&self.context.stores, &source)) else {
             return;
         };
-        let why = match client.archive_barrier(&primary, None).await {
+        let why = match client.archive_barrier(&primary).await {
             Ok(barrier) if barrier.archived => return,
             Ok(_) => "the object store did not get it in time".to_owned(),
             Err(error) => error_chain(&error),

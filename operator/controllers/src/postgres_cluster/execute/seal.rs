@@ -54,7 +54,7 @@ impl Round<'_> {
     ) -> Result<Option<LeaseView>, ExecuteError> {
         let now = self.context.clock.now();
         let planned = seen.register.handover.as_ref().filter(|_| reason == SuspicionReason::Released);
-        // After a clean stop, this step is the time that the stop took. Agents up to 0.8.0 don't tell when it began.
+        // After a clean stop, this step is the time that the stop took. A pod that is gone can't tell when it began.
         let watched =
             memory.changes.served_until_ms.filter(|(term, _)| planned.is_some() && *term == seen.register.term);
         let stopped_ms = self.observed.holder_pod().and_then(|pod| pod.status()?.health.stopped_ms);

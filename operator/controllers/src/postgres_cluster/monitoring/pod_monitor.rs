@@ -35,7 +35,7 @@ const REPEAT_MS: u64 = 600_000;
 /// What is known of it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PodMonitorMemory {
-    /// Nothing: an earlier operator may have made one.
+    /// Nothing: one may have been made before this process started.
     #[default]
     Unknown,
     /// There is none of ours.

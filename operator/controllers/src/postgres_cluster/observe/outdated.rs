@@ -1,6 +1,7 @@
 //! Pods that run with something that only a restart changes.
 
 use pgherd_core::agent_api::InstanceStatus;
+use pgherd_crds::{PostgresClusterStatus, v1alpha1::conditions::AGENTS_SUPPORTED};
 
 use super::{Observed, ObservedPod};
 
@@ -13,6 +14,17 @@ pub enum Outdated<'a> {
     Volumes,
     /// Earlier values of these parameters.
     Parameters(Vec<&'a str>),
+}
+
+/// The pods whose agents are too old for this operator. Once that is published, a silent pod counts too, unless it was made anew.
+#[must_use]
+pub fn list_outdated_agents(observed: &Observed, published: &PostgresClusterStatus) -> Vec<String> {
+    let is_known = published.condition(AGENTS_SUPPORTED).is_some();
+    let is_outdated = |pod: &&ObservedPod| match pod.status() {
+        Some(status) => status.is_agent_outdated(),
+        None => is_known && pod.revision != observed.template.revision,
+    };
+    observed.pods.iter().filter(is_outdated).map(|pod| pod.name.clone()).collect()
 }
 
 /// None for a pod that is as it should be, as far as is known.

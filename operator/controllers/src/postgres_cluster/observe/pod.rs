@@ -265,7 +265,7 @@ fn find_helper_images(pod: &Pod) -> Vec<String> {
 }
 
 /// The images that the operator asked for, in a pod or a template. An admission policy may have rewritten those of the containers, for
-/// example to a mirror, so they count only where a release up to 0.3.0 left no annotation.
+/// example to a mirror, so they count only where the annotation is missing.
 pub(super) fn find_images(metadata: Option<&ObjectMeta>, pod: Option<&PodSpec>) -> Vec<Option<String>> {
     match metadata.and_then(|metadata| metadata.annotations.as_ref()?.get(keys::IMAGES)) {
         Some(noted) => noted.split(',').map(|image| Some(image.to_owned())).collect(),

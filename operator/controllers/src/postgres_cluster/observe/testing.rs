@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{
         AppliedQuorum, ArchiveFinding, FollowerStage, FollowerStatus, InstanceStatus, Phase, Reached, Receiver,
-        SealReport, Standby, Work, WorkKind,
+        SealReport, Standby, VolumeContent, Work, WorkKind,
     },
     cluster::register::{Holder, MemberId, Register, Term, Voter, VoterSet},
     postgres::{
@@ -69,7 +69,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         boot_nonce: "n".into(),
         member: None,
         has_no_data: true,
-        content: None,
+        content: Some(VolumeContent::Empty),
         kept_folder: None,
         used_restores: None,
         config: None,
@@ -135,6 +135,7 @@ pub(crate) fn follower(ordinal: u32, lsn: u64) -> InstanceStatus {
         postgres_up: true,
         follower: Some(FollowerStatus { stage: FollowerStage::Following, reached, ..FollowerStatus::default() }),
         has_no_data: false,
+        content: Some(VolumeContent::Data),
         ..empty_agent(ordinal)
     }
 }
@@ -153,6 +154,7 @@ pub(crate) fn replica(ordinal: u32) -> InstanceStatus {
         replayed_lsn: Lsn(0x300_0000),
         receiver: Some(Receiver { streaming: true, silent_ms: 10, upstream: pod_name(0) }),
         has_no_data: false,
+        content: Some(VolumeContent::Data),
         ..empty_agent(ordinal)
     }
 }
@@ -210,6 +212,15 @@ pub(crate) fn pod(ordinal: u32, role: Option<&str>, status: Option<InstanceStatu
         answer: status.map(Box::new),
         unreachable_why: None,
     }
+}
+
+/// Gives the pod an agent that sends only the fields of the first releases.
+pub(crate) fn make_outdated(pod: &mut ObservedPod) {
+    let first = "pod podUid bootNonce member hasNoData phase message systemId serverVersion postgresUp isPrimary term sealedTerm \
+        history receivedLsn replayedLsn receiver standbys appliedQuorum admitsClients";
+    let mut sent = serde_json::to_value(pod.status().unwrap()).unwrap();
+    sent.as_object_mut().unwrap().retain(|field, _| first.split(' ').any(|known| known == field));
+    pod.answer = Some(serde_json::from_value(sent).unwrap());
 }
 
 /// A round at `now` that read this register at this version.

@@ -25,7 +25,6 @@ pub(super) async fn tell_full_pools(
     if let Some(agent) = pod.and_then(|pod| find_pooler_address(&cluster.name_any(), pod))
         && let Err(error) = client.note_full_pools(&agent, &pools).await
     {
-        // Agents up to 0.10.0 keep no history.
         tracing::debug!(%error, "the full pools are missing in the history of the load");
     }
 }

@@ -4,7 +4,7 @@
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
-use pgherd_core::agent_api::{Feature, Phase, PoolerTarget, paths::SERVER_CA};
+use pgherd_core::agent_api::{Phase, PoolerTarget, paths::SERVER_CA};
 use pgherd_crds::{
     Reason,
     names::{self, keys},
@@ -32,8 +32,6 @@ use crate::{
 /// What the next stage waits for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Wait {
-    /// This pod has an earlier agent.
-    Restart(String),
     /// Something that passes, in words.
     For(String),
     Confirmation,
@@ -56,7 +54,6 @@ pub(super) fn describe(ca: &SecretData, wait: Wait) -> Option<(CaReplacementStat
         Some(Stage::Withdrawing) => CaPhase::Withdrawing,
     };
     let (reason, what) = match wait {
-        Wait::Restart(pod) => (Reason::CaNeedsRestart, format!("a restart of {pod}, which runs an earlier pgherd")),
         Wait::For(what) => (Reason::CaReplacing, what),
         Wait::Confirmation => {
             (Reason::CaAwaitsConfirmation, "you to confirm that the clients have the new ca.crt".to_owned())
@@ -144,7 +141,9 @@ impl Secrets<'_> {
         if !is_pooler {
             match client.status(&address).await {
                 Err(_) => return waits("to answer"),
-                Ok(status) if !status.supports(Feature::CaReplacement) => return Some(Wait::Restart(name)),
+                Ok(status) if status.is_agent_outdated() => {
+                    return waits("to be restarted, because its agent is outdated");
+                }
                 Ok(status) if matches!(status.phase, Phase::Cloning | Phase::Rewinding) => {
                     return waits("to end its copy");
                 }

@@ -185,6 +185,7 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         lost_commits::history_complete(input),
         data_intact(input, members),
         changes_proceed(input),
+        current::agents_supported(input),
         responsive(input),
         volumes::volumes_stay(input),
         volumes_have_room(input),

@@ -13,7 +13,7 @@ const LAG_STEPS: u64 = 4;
 /// A process that was killed within this time of a failover is taken for its cause. The two times come from different clocks.
 const CAUSED_WITHIN: SignedDuration = SignedDuration::from_secs(30);
 
-/// The lag of an instance that runs as a replica. An agent of an earlier version reports none. An instance of a standby cluster knows only the
+/// The lag of an instance that runs as a replica. An instance of a standby cluster knows only the
 /// WAL that it has fetched, so a small lag says nothing about the age of its data.
 pub(super) fn find_lag(status: &InstanceStatus) -> Option<ReplicaLag> {
     let is_follower = status.follower.is_some() && status.member.is_none();

@@ -40,7 +40,7 @@ pub(super) fn find_stalled(input: &StatusInput<'_>) -> Option<String> {
         return Some(format!("the Backup {name} can't start: {}", stall.message));
     }
     let progress = parse_time(status.last_progress_time.as_ref());
-    // The Job of an earlier release does not report the time of its progress.
+    // Without any report of progress, it is unknown whether the Job works.
     if progress.is_none() && find_phase(backup) == BackupPhase::Running {
         return None;
     }

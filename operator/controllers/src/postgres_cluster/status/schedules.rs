@@ -11,7 +11,7 @@ use pgherd_crds::{
 use super::{input::StatusInput, late_backups::find_overdue};
 use crate::condition::{Draft, Status};
 
-/// The first status of a cluster decides this, and all later ones keep it. So a cluster from an earlier release gets no schedule unasked.
+/// The first status of a cluster decides this, and all later ones keep it. So a cluster from 0.11.0 gets no schedule unasked.
 pub(super) fn is_automatic_by_default(published: &PostgresClusterStatus) -> bool {
     published.automatic_backups_by_default || (published.effective.is_none() && published.system_id.is_none())
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{ArchiveStatus, BackupVerdict, EarlyBackup, RestorableWindow},
     backup::{cloud::is_below, record::ClusterLocation},
@@ -19,8 +19,6 @@ use pgherd_crds::{
 use super::input::StatusInput;
 use crate::clock::render_seconds;
 
-/// An older agent's last upload is published this often at most.
-const UPLOAD_EVERY: SignedDuration = SignedDuration::from_mins(10);
 /// A smaller lag is not published, a larger one as a power of two: it changes all the time.
 const LARGE_LAG: u64 = 256 << 20;
 
@@ -92,11 +90,7 @@ pub(super) fn archive_lag(archive: &ArchiveStatus, written: Lsn) -> Option<u64> 
 
 fn build_window(archive: &ArchiveStatus, bad: &Condemned<'_>, published: &RestorableStatus) -> RestorableStatus {
     match (&archive.window, &archive.look) {
-        (Some(window), Some(_)) => render_window(window, bad),
-        (Some(window), None) => {
-            let (latest_time, latest_lsn) = find_upload(archive, published);
-            RestorableStatus { latest_time, latest_lsn, ..render_window(window, bad) }
-        }
+        (Some(window), _) => render_window(window, bad),
         (None, Some(look)) => {
             let gaps = look.newest.as_ref().and_then(BackupVerdict::gaps);
             RestorableStatus {
@@ -148,16 +142,6 @@ fn round_lag(lag: u64, published: Option<i64>) -> Option<i64> {
     power.and_then(|power| i64::try_from(power).ok())
 }
 
-/// Time and position of the last upload: an older agent tells nothing better of the window's end.
-fn find_upload(archive: &ArchiveStatus, published: &RestorableStatus) -> (Option<String>, Option<String>) {
-    let known = published.latest_time.as_deref().and_then(|time| time.parse::<Timestamp>().ok());
-    let at = archive.last_archived_at_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok());
-    match at.filter(|at| known.is_none_or(|known| at.duration_since(known) >= UPLOAD_EVERY)) {
-        Some(at) => (Some(render_seconds(at)), archive.last_archived_lsn.map(|lsn| lsn.to_string())),
-        None => (published.latest_time.clone(), published.latest_lsn.clone()),
-    }
-}
-
 /// The same words again and again are one failure.
 fn find_failure(archive: &ArchiveStatus, published: Option<&ArchiveFailure>) -> Option<ArchiveFailure> {
     let Some(message) = &archive.last_error else { return published.cloned() };
@@ -193,12 +177,9 @@ mod tests {
     }
 
     #[test]
-    fn the_end_is_what_the_wal_proves_and_of_an_older_agent_every_tenth_minute_s_upload() {
+    fn the_end_is_what_the_wal_proves() {
         let first = build(&archive(1), &RestorableStatus::default());
         assert_eq!(build(&archive(2), &first).latest_time.unwrap(), "1970-01-01T00:00:02.5Z");
-        let older = |minutes| build(&ArchiveStatus { look: None, ..archive(minutes) }, &first);
-        assert_eq!(older(9), first);
-        assert_eq!(older(11).latest_time.unwrap(), "1970-01-01T00:11:00Z");
     }
 
     #[test]

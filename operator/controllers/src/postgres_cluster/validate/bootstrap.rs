@@ -245,7 +245,7 @@ pub(super) fn validate_target(target: Option<&Target>, field: &str, problems: &m
             RecoveryTarget::Latest
         }
         (Some(time), None, None, false) => {
-            // Agents of earlier releases read only what jiff reads.
+            // The agent gets the time in a form that jiff reads.
             let rewritten = parse_time(time).filter(|_| time.parse::<Timestamp>().is_err());
             let time = rewritten.map_or_else(|| time.clone(), |time| time.to_string());
             problems.keep(&format!("{field}.time"), time.parse::<Timestamp>());

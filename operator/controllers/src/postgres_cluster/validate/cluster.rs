@@ -53,6 +53,8 @@ pub struct ValidatedCluster {
     pub instances: u32,
     /// `Off`, `Preferred` or `Required`.
     pub synchronous_mode: SynchronousMode,
+    /// The spec names no mode.
+    pub is_mode_default: bool,
     /// W: how many replicas a commit waits for; 0 in mode `Off`. In mode `Preferred` at most so many.
     pub acks: u32,
     /// `failover.delay` in milliseconds.

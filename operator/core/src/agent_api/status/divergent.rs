@@ -31,7 +31,7 @@ pub struct DivergentTail {
     /// The WAL archive has got these commits too, so a recovery along `timeline` reaches them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_archived: bool,
-    /// The safest place that has all of this WAL. None if nobody needs it and it was not saved, and from agents up to 0.7.0.
+    /// The safest place that has all of this WAL. None if nobody needs it and it was not saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub custody: Option<Custody>,
 }

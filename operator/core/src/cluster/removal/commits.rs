@@ -88,7 +88,7 @@ impl DivergentTail {
         self.locate_commits() == Whereabouts::CopyOnVolume && self.lost.as_ref().is_some_and(|lost| !lost.is_kept(now))
     }
 
-    /// The instance's volume has the only copy of commits on which clients may rely. An agent up to 0.7.0 does not say so.
+    /// The instance's volume has the only copy of commits on which clients may rely. A record without `custody` names no copy.
     #[must_use]
     pub fn is_only_on_volume(&self) -> bool {
         let is_safe = prove_dispensable(self.locate_commits()).is_ok_and(Dispensable::holds_without_volume);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_report_of_an_older_agent_is_no_proof() {
+    fn a_report_without_custody_is_no_proof() {
         assert_eq!(prove_dispensable(tail(Some("lost"), Value::Null).locate_commits()), Err(RemovalError::Unsaved));
     }
 

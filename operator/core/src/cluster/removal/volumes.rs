@@ -56,6 +56,9 @@ pub fn decide_volume_removal(input: &VolumeRemoval<'_>) -> Result<(), RemovalErr
 /// Makes sure that the primary is a copy of all that the instance reports.
 fn validate_content(view: &ClusterView<'_>, pod: &str) -> Result<(), RemovalError> {
     let Some(status) = view.pods.get(pod).and_then(|pod| pod.status) else { return Ok(()) };
+    if status.is_agent_outdated() {
+        return Err(RemovalError::AgentOutdated);
+    }
     if may_hold_other_database(view, status) {
         return Err(RemovalError::OtherDatabase);
     }
@@ -91,12 +94,8 @@ fn may_hold_other_database(view: &ClusterView<'_>, status: &InstanceStatus) -> b
 #[must_use]
 pub fn count_unarchived(view: &ClusterView<'_>, pod: &str) -> Option<u64> {
     let status = view.pods.get(pod)?.status?;
-    let is_counted = match status.archive.left_over_term {
-        // It writes no WAL of its own before it leads a later term.
-        Some(term) => term == view.register.term,
-        // Agents up to 0.3.0 count once they follow, and some seconds late. An archive that works makes their zero credible.
-        None => view.streams(status) && view.primary().is_some_and(|primary| primary.archive.last_error.is_none()),
-    };
+    // It writes no WAL of its own before it leads a later term.
+    let is_counted = status.archive.left_over_term == Some(view.register.term);
     (is_counted || status.archive.left_over > 0).then_some(status.archive.left_over)
 }
 
@@ -130,7 +129,7 @@ mod tests {
         let register = json!({"term": 2, "sealTerm": 2, "holder": {"pod": "c-0", "podUid": "u"}, "systemId": "7"});
         let register: Register = serde_json::from_value(register).unwrap();
         let primary = json!({"pod": "c-0", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Primary",
-            "postgresUp": true, "isPrimary": true, "term": 2, "sealedTerm": 2, "systemId": "7"});
+            "postgresUp": true, "isPrimary": true, "term": 2, "sealedTerm": 2, "systemId": "7", "agentVersion": "0.11.0"});
         let primary: InstanceStatus = serde_json::from_value(primary).unwrap();
         for (content, system_id, kept_folder, may_go) in [
             (VolumeContent::Data, Some("7"), None, true),
@@ -166,7 +165,8 @@ mod tests {
             let lost = json!({"timeline": 1, "fromLsn": "0/1", "toLsn": "0/2", "foundAt": "2026-12-01T10:00:00Z", "fate": "lost"});
             let tail = json!({"timeline": 1, "fromLsn": "0/1", "toLsn": "0/2", "lost": lost, "custody": custody});
             let own = json!({"pod": "c-1", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Failed", "postgresUp": false,
-                "isPrimary": false, "term": term, "sealedTerm": term, "systemId": "7", "content": "data", "earlierDivergent": [tail]});
+                "isPrimary": false, "term": term, "sealedTerm": term, "systemId": "7", "content": "data", "earlierDivergent": [tail],
+                "agentVersion": "0.11.0"});
             let own: InstanceStatus = serde_json::from_value(own).unwrap();
             let pods = [("c-1", PodView { uid: "u", status: Some(&own) })].into();
             validate_content(&ClusterView { register: &register, pods }, "c-1")
@@ -192,6 +192,7 @@ mod tests {
             (json!({"leftOver": 8, "leftOverTerm": 2}), &unarchived, &unarchived),
             (json!({"leftOver": 8, "leftOverTerm": 1}), &unarchived, &unarchived),
             (json!({"leftOver": 0, "leftOverTerm": 1}), &uncounted, &Ok(())),
+            (json!({"leftOver": 0}), &uncounted, &Ok(())),
             (Value::Null, &uncounted, &Ok(())),
         ] {
             let ask = |wal| decide([json!({"lastError": "denied"}), replica.clone()], false, wal);
@@ -201,9 +202,25 @@ mod tests {
     }
 
     #[test]
-    fn the_zero_of_an_older_agent_counts_only_while_the_archive_works() {
-        let ask = |primary| decide([primary, json!({"leftOver": 0})], false, MustBeRuledOut);
-        assert_eq!(ask(json!({})), Ok(()));
-        assert_eq!(ask(json!({"lastError": "denied"})), Err(RemovalError::Uncounted));
+    fn a_count_without_its_term_proves_nothing_although_the_archive_works() {
+        assert_eq!(decide([json!({}), json!({"leftOver": 0})], false, MustBeRuledOut), Err(RemovalError::Uncounted));
+    }
+
+    #[test]
+    fn the_report_of_an_outdated_agent_lets_no_volume_go() {
+        let register = json!({"term": 2, "sealTerm": 2, "holder": {"pod": "c-0", "podUid": "u"}, "systemId": "7"});
+        let register: Register = serde_json::from_value(register).unwrap();
+        let decide = |version: Option<&str>| {
+            let own = json!({"pod": "c-1", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Replica", "postgresUp": true,
+                "isPrimary": false, "term": 2, "sealedTerm": 2, "systemId": "7", "content": "data", "agentVersion": version});
+            let own: InstanceStatus = serde_json::from_value(own).unwrap();
+            let pods = [("c-1", PodView { uid: "u", status: Some(&own) })].into();
+            validate_content(&ClusterView { register: &register, pods }, "c-1")
+        };
+        assert_eq!(
+            [None, Some("0.10.0")].map(decide),
+            [Err(RemovalError::AgentOutdated), Err(RemovalError::AgentOutdated)]
+        );
+        assert_eq!(decide(Some("0.11.0")), Ok(()));
     }
 }

@@ -1,12 +1,9 @@
 //! Finds the rules of `pgHba` that are refused, and those that don't do what they seem to say.
 
 use super::names::{Field, MAX_NAME_BYTES, Name, Names};
-use crate::{
-    agent_api::{HbaEntry, REPLICATION_ROLE},
-    postgres::roles::SUPERUSER,
-};
+use crate::agent_api::{HbaEntry, REPLICATION_ROLE};
 
-/// An earlier agent writes a whole list as one name, and early releases of PostgreSQL 15 reject a file with a longer one.
+/// A longer list is refused, so that it stays below the longest field that early releases of PostgreSQL 15 accept.
 const MAX_LIST_BYTES: usize = 250;
 
 const FIELDS: [(Field, &str); 2] = [(Field::Database, "database"), (Field::User, "user")];
@@ -138,24 +135,6 @@ pub fn list_lacking_forms(entries: &[HbaEntry]) -> Vec<String> {
     sentences
 }
 
-/// The indexes of the rules that mean something else to an agent without [`crate::agent_api::Feature::HbaForms`].
-#[must_use]
-pub fn list_changed_rules(entries: &[HbaEntry], admits_superuser: bool) -> Vec<usize> {
-    // No rule applies to the superuser after one that takes all of its logins.
-    let mut reaches_superuser = admits_superuser;
-    let mut changed = Vec::new();
-    for (index, entry) in entries.iter().enumerate() {
-        let (databases, users) = (Names::of(entry, Field::Database), Names::of(entry, Field::User));
-        let is_for_superuser = reaches_superuser && users.contains(SUPERUSER);
-        let narrows_superuser = is_for_superuser && matches!(entry.method.as_str(), "reject" | "cert");
-        if narrows_superuser || !databases.is_one_name() || !users.is_one_name() {
-            changed.push(index);
-        }
-        reaches_superuser &= !(is_for_superuser && entry.database == "all" && entry.address == "all");
-    }
-    changed
-}
-
 #[cfg(test)]
 mod tests {
     use super::{super::tests::entry, *};
@@ -167,18 +146,6 @@ mod tests {
         let fields: Vec<String> =
             list_lacking_forms(&entries).iter().map(|text| text.split(' ').take(2).collect()).collect();
         assert_eq!(fields, ["spec.postgresql.pgHba[1].database:@file", "spec.postgresql.pgHba[1].user:/^x"]);
-    }
-
-    #[test]
-    fn a_rule_changes_only_if_it_has_a_new_form_or_narrows_a_declared_superuser() {
-        let entries = [
-            entry("app", "app", "all", "reject"),
-            entry("all", "+staff", "all", "md5"),
-            entry("all", "all", "10.0.0.0/8", "reject"),
-            entry("all", "postgres", "all", "scram-sha-256"),
-            entry("all", "all", "all", "cert"),
-        ];
-        assert_eq!((list_changed_rules(&entries, false), list_changed_rules(&entries, true)), (vec![1], vec![1, 2]));
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! Which logical slots of the primary a replica would keep if it took over. Pure. Agents up to 0.7.0 report only the names of the
-//! primary's slots, so each answer may be unknown.
+//! Which logical slots of the primary a replica would keep if it took over. Pure. A status may lack the slots' states, so each answer
+//! may be unknown.
 
 use std::collections::BTreeMap;
 

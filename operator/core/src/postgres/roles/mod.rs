@@ -35,7 +35,7 @@ pub struct RolesRequest {
     pub dropped: Vec<String>,
     /// `roles` are all of `spec.roles`. So the password of the application's role, and the members of pgherd's own roles, are checked too.
     pub is_whole_spec: bool,
-    /// [`MIGRATION_ROLE`] is dropped, and nothing else is done. Older agents ignore this and apply `roles`.
+    /// [`MIGRATION_ROLE`] is dropped, and nothing else is done.
     pub ends_migration: bool,
     /// No extension is created or updated, because an instance that could become the primary may lack its files.
     pub holds_extensions: bool,
@@ -59,7 +59,7 @@ pub struct RolesRequest {
 pub struct RolesReport {
     /// Role and reason.
     pub problems: Vec<RoleProblem>,
-    /// Roles that had another password than the Secret's. None from older agents, which know no external passwords either.
+    /// Roles that had another password than the Secret's.
     pub replaced: Option<Vec<String>>,
     /// Rights that were taken back, in sentences.
     pub revoked: Vec<String>,
@@ -103,7 +103,7 @@ impl RoleProblem {
 /// What a role with a problem lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lack {
-    /// It may not exist, or have another password. Older agents tell no more than this.
+    /// It may not exist, or have another password.
     #[default]
     Login,
     /// It has its password, but not this database.
@@ -125,7 +125,7 @@ pub struct WantedRole {
     /// Its password; none: it keeps the one that it has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// The password for a role that has none. It is apart from `password`, so that older agents replace nothing.
+    /// The password for a role that has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub first_password: Option<String>,
     /// Something else rotates its password.
@@ -136,7 +136,7 @@ pub struct WantedRole {
     pub in_roles: Vec<String>,
     /// Its databases, but for those with [`Access::Connect`].
     pub databases: Vec<WantedDatabase>,
-    /// Its databases with [`Access::Connect`]. Older agents could not read a request that had them in `databases`.
+    /// Its databases with [`Access::Connect`]. Agents of 0.11.0 could not read a request that had them in `databases`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub connects_to: Vec<WantedDatabase>,
     /// It was asked for by somebody who may not make superusers: it must be an ordinary role, and stay one.

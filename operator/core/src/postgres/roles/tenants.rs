@@ -3,8 +3,8 @@
 //! A tenant's role is a member of its namespace's group, and a database belongs to the namespace of its owner. An ordinary role can't
 //! leave that group, and it is part of the data, so it survives restores, upgrades, migrations and objects that are created again.
 //!
-//! A comment that names a namespace moves the role into that namespace's group. Version 0.8.0 knows only this comment, so each new role
-//! of a tenant gets it too. Any other comment changes nothing.
+//! A comment that names a namespace moves the role into that namespace's group. A new role of a tenant is created with it,
+//! and joins the group later. Any other comment changes nothing.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use super::RolesRequest;
 use crate::postgres::quote::{quote_identifier, quote_literal};
 
-/// Agents that don't know the boundary don't have this path, so they refuse a tenant's request instead of applying it.
+/// A tenant's request has its own path, so that only an agent which knows the boundary can apply it.
 pub const PATH: &str = "/v1/tenant-roles";
 /// The comment of a tenant's role is this text, followed by the namespace.
 pub const COMMENT_PREFIX: &str = "pgherd.dev/namespace=";

@@ -94,7 +94,7 @@ fn a_replica_that_was_absent_briefly_waits_only_while_newer_data_answers() {
 fn a_member_that_has_missed_a_term_waits_until_the_full_primary_has_room() {
     let mut case = full();
     case.register.timeline = Some(TimelineId(4));
-    // An agent of 0.7.0 writes no more than this.
+    // A stored mark can have no more than this.
     case.rules.last.mark = Some(Mark { term: Term(2), flushed: Some(point(4, END)), ..Mark::default() });
     let Step::Blocked { obstacle, why, missing, .. } = case.elect(&[(1, COMPLETE)]) else { panic!("it is promoted") };
     assert_eq!((obstacle, missing[0].pod.as_str()), (Obstacle::OldData, "c-0"));

@@ -95,6 +95,9 @@ pub fn name_way_out(pod: &str, why: &RemovalError) -> String {
         | RemovalError::Uncompared => {
             format!(". To give that data up, annotate {}={pod}:delete-volumes", keys::REBUILD)
         }
+        RemovalError::AgentOutdated => {
+            ". Take the change of the volumes back, and restart the cluster first".to_owned()
+        }
         RemovalError::PrimaryDeleted(_) => ". The condition VolumesStay says how to save the data".to_owned(),
         _ => String::new(),
     }

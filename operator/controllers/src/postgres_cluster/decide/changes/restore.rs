@@ -200,7 +200,7 @@ fn describe_ended(input: &PlanInput<'_>, wanted: &str) -> Option<RestoreStatus> 
     let (phase, message) = match (&mark.order, mark.rollback.as_deref()) {
         (Some(_), _) => (RestorePhase::Completed, None),
         (None, Some(Rollback::Taken { why, .. })) => (RestorePhase::Failed, Some(explain_rollback(why))),
-        // An agent of an earlier release drops the record of a rollback from the register.
+        // The register can lack the record of a rollback.
         (None, _) if published.is_some() => return published.cloned(),
         (None, _) if input.view.register.used_restores.contains(wanted) => return describe_repeated(input, wanted),
         (None, _) => {

@@ -1,23 +1,23 @@
-//! The condition `InstancesCurrent`.
+//! The conditions `InstancesCurrent` and `AgentsSupported`.
 
 use pgherd_crds::{
     Reason,
     names::keys,
     v1alpha1::{
-        conditions::INSTANCES_CURRENT,
+        conditions::{AGENTS_SUPPORTED, INSTANCES_CURRENT},
         postgres_cluster::{RolloutPhase, RolloutStatus, UpdateStrategy},
     },
 };
 
 use super::{
-    Draft, StatusInput,
+    Draft, StatusInput, name_some,
     parameters::{name_altered, name_refused},
     volumes::name_deletion,
 };
 use crate::{
     condition::Status,
     postgres_cluster::{
-        observe::outdated::{Outdated, find_outdated},
+        observe::outdated::{Outdated, find_outdated, list_outdated_agents},
         status::extensions::explain_kept,
     },
 };
@@ -56,6 +56,17 @@ pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
     let restart = restart.filter(|_| reason != Reason::AlterSystem);
     let texts = refused.into_iter().chain(of_volumes).chain(restart.map(|(_, text)| text)).chain(altered);
     Draft::new(INSTANCES_CURRENT, Status::False, reason, texts.collect::<Vec<_>>().join("; "))
+}
+
+/// Only there while it is False.
+pub(super) fn agents_supported(input: &StatusInput<'_>) -> Option<Draft> {
+    let pods = list_outdated_agents(input.observed, &input.cluster.status);
+    let message = format!(
+        "the agent of {} is too old for this operator. The cluster keeps serving, archiving and failing over in its present mode, but \
+         other features may wait until you restart it",
+        name_some(&pods)
+    );
+    (!pods.is_empty()).then(|| Draft::new(AGENTS_SUPPORTED, Status::False, Reason::AgentsOutdated, message))
 }
 
 /// The way back from a major upgrade, for as long as there is one.

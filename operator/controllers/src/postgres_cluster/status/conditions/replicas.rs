@@ -4,7 +4,7 @@ use pgherd_core::agent_api::{InstanceStatus, ReplicaLag};
 use pgherd_crds::{
     Reason,
     v1alpha1::{
-        conditions::{REPLICAS_READY, SPEC_FOLLOWED},
+        conditions::REPLICAS_READY,
         postgres_cluster::{MemberPhase, MemberStatus},
     },
 };
@@ -76,19 +76,4 @@ fn describe_stale(input: &StatusInput<'_>, status: &InstanceStatus, lag: Replica
         Some(obstacle) => format!("{pod} {state} and {effect}. Its replay stands still: {}", obstacle.cause),
         None => format!("{pod} {state} and {effect}"),
     }
-}
-
-/// The condition `SpecFollowed` while replicas run an agent that is older than `spec.services.maxReplicaLag`.
-pub(super) fn find_ignored_limit(input: &StatusInput<'_>) -> Option<Draft> {
-    input.cluster.services.max_replica_lag.as_ref()?;
-    let is_unmeasured = |status: &&InstanceStatus| status.receiver.is_some() && status.health.lag.is_none();
-    let statuses = input.replicas().filter_map(ObservedPod::status);
-    let pods: Vec<&str> = statuses.filter(is_unmeasured).map(|status| status.pod.as_str()).collect();
-    (!pods.is_empty()).then(|| {
-        let message = format!(
-            "spec.services.maxReplicaLag takes effect on {} after a restart, which brings the current version of pgherd",
-            pods.join(", ")
-        );
-        Draft::new(SPEC_FOLLOWED, Status::False, Reason::RestartNeeded, message)
-    })
 }

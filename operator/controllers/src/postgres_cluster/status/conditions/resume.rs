@@ -8,7 +8,10 @@ use pgherd_core::{
 use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::RESTORED_ON_CREATE};
 
 use super::{Draft, StatusInput, Why, backup_healthy, why};
-use crate::{condition::Status, postgres_cluster::status::window::restorable_window};
+use crate::{
+    condition::Status,
+    postgres_cluster::{observe::outdated::list_outdated_agents, status::window::restorable_window},
+};
 
 /// A hibernation waits this long for an object store that does not take its note.
 const NOTE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
@@ -39,10 +42,12 @@ pub(super) fn find_obstacle(input: &StatusInput<'_>) -> Option<Why> {
 pub(super) fn restored_on_create(input: &StatusInput<'_>) -> Option<Draft> {
     let presence = input.cluster.resume.as_ref()?.presence;
     input.cluster.status.system_id.as_ref()?;
-    if has_outdated_agent(input, presence) {
+    // An outdated agent may answer no knock, so no record is begun. One that exists must stay, or a loss would not be restored.
+    let lacks_record = input.published(RESTORED_ON_CREATE).is_none_or(|known| known.reason == Reason::AgentsOutdated);
+    if lacks_record && !list_outdated_agents(input.observed, &input.cluster.status).is_empty() {
         return Some(failing(
             Reason::AgentsOutdated,
-            "an instance runs an earlier pgherd, so this database would not be restored after a loss: restart the cluster",
+            "an instance has an outdated agent, so this database would not be restored after a loss: restart the cluster",
         ));
     }
     let standing = input.holder_status().and_then(|status| status.resume.as_ref()?.standing.as_ref());
@@ -78,15 +83,6 @@ pub(super) fn restored_on_create(input: &StatusInput<'_>) -> Option<Draft> {
             )
         }
     })
-}
-
-/// An agent that was outdated counts as such until it has answered again.
-fn has_outdated_agent(input: &StatusInput<'_>, presence: Presence) -> bool {
-    input
-        .observed
-        .pods
-        .iter()
-        .any(|pod| pod.status().map_or(presence == Presence::Withheld, |status| status.resume.is_none()))
 }
 
 /// The instances keep running while this is `Unknown`. No other reason has that status, so its transition time starts the timeout.

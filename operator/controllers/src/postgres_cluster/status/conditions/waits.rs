@@ -1,5 +1,5 @@
-//! The conditions `LocksGranted` and `CpuSufficient`. They are hints, and stay out of `attention`, where they would change the exit code
-//! of earlier plugins.
+//! The conditions `LocksGranted` and `CpuSufficient`. They are hints, and stay out of `attention`, because they come and go
+//! with the application's load, and have their own alerts.
 
 use pgherd_core::{agent_api::Health, load::locks::Blockage};
 use pgherd_crds::{

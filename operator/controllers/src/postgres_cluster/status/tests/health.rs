@@ -64,17 +64,6 @@ fn a_replica_whose_replay_stands_still_is_named_with_the_blocking_process() {
 }
 
 #[test]
-fn a_lag_limit_that_an_older_agent_does_not_know_is_not_ignored_silently() {
-    let spec = "{instances: 3, storage: {size: 1Gi}, services: {maxReplicaLag: 30s}}";
-    let mut round = Round::new(spec, settled(at(1), "1", 1));
-    assert_eq!(round.cluster.max_replica_lag_ms(), Some(30_000));
-    round.health(1).lag = Some(ReplicaLag::default());
-    assert!(condition(&round.next(), "SpecFollowed").message.contains("takes effect on shop-2 after a restart"));
-    round.health(2).lag = Some(ReplicaLag::default());
-    assert_eq!(round.next().attention, None);
-}
-
-#[test]
 fn checksum_failures_get_the_advice_that_fits_the_instances_that_are_left() {
     let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
     let mut before = round.next();
@@ -233,7 +222,7 @@ fn blocked_sessions_and_a_throttled_cpu_get_an_event_and_need_no_attention() {
     assert!(message.starts_with(named), "{message}");
     assert_eq!(status.members[0].lock_holder.as_ref().map(|holder| holder.pid), Some(7));
     assert_eq!((value(&status, "Ready").0, &status.attention), ("True", &None));
-    assert_eq!(needs_user::list_needs(&status, at(9_000_000).wall), [""; 0]);
+    assert_eq!(status.list_needs(at(9_000_000).wall), [""; 0]);
     let events = decide_events(&before, &status);
     assert_eq!(Vec::from_iter(events.iter().map(|event| event.reason)), ["SessionsBlocked", "CpuThrottled"]);
     assert_eq!(round.next(), status, "a lasting wait causes no further write");

@@ -66,13 +66,23 @@ fn the_condition_is_true_only_with_the_record_and_a_backup() {
 fn the_record_is_withheld_until_every_agent_can_answer_a_knock() {
     let mut round = serving();
     let current = round.observed.pods[2].clone();
-    agent(&mut round, 2).resume = None;
+    agent(&mut round, 2).agent_version = None;
+    round.cluster.status.conditions.retain(|it| it.type_ != "RestoredOnCreate");
     assert_eq!(ask_for(&mut round, 3), (3, "AgentsOutdated"));
     round.observed.pods[2].answer = None;
     assert_eq!(ask_for(&mut round, 3), (3, "AgentsOutdated"));
     assert_eq!(round.cluster.resume.as_ref().unwrap().presence, Presence::Withheld);
     round.observed.pods[2] = current;
     assert_eq!(ask_for(&mut round, 3), (3, "RestoredOnCreate"));
+}
+
+#[test]
+fn an_outdated_agent_takes_away_no_record_that_exists() {
+    let mut round = serving();
+    assert_eq!(ask_for(&mut round, 3), (3, "RestoredOnCreate"));
+    agent(&mut round, 2).agent_version = Some("0.10.0".to_owned());
+    assert_eq!([ask_for(&mut round, 3), ask_for(&mut round, 3)], [(3, "RestoredOnCreate"); 2]);
+    assert_eq!(round.cluster.resume.as_ref().unwrap().presence, Presence::Serving);
 }
 
 #[test]

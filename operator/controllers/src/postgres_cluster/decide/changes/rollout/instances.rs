@@ -23,8 +23,6 @@ use crate::postgres_cluster::{
 
 /// An instance that serves is not looked at as settled before this many milliseconds: it may fall over again.
 const SETTLED_MS: u64 = 5_000;
-/// The same before the volumes of an agent up to 0.3.0 go: it counts its unarchived WAL only every ten seconds.
-const COUNTED_MS: u64 = 15_000;
 /// The same for a replica that admits no session while another replica still serves reads. The transaction that causes this may end soon,
 /// but it may also last until the rollout restarts the primary.
 const LOCKED_OUT_MS: u64 = 30_000;
@@ -94,11 +92,6 @@ fn decide_settled_ms(input: &PlanInput<'_>, pod: &ObservedPod) -> u64 {
     let another_serves_reads = input.view.others().any(|other| input.view.seems_to_stream(other));
     match pod.status() {
         Some(status) if status.health.lockout.is_some() && another_serves_reads => LOCKED_OUT_MS,
-        Some(status)
-            if input.cluster.store.is_some() && pod.loses_volume() && status.archive.left_over_term.is_none() =>
-        {
-            COUNTED_MS
-        }
         _ => SETTLED_MS,
     }
 }
@@ -132,7 +125,7 @@ fn serves(input: &PlanInput<'_>, status: &InstanceStatus) -> bool {
     status.pod == primary.pod || (input.view.streams(status) && lag <= MAX_REPLAY_LAG)
 }
 
-/// Agents of earlier versions don't say what they have read.
+/// An agent that does not say what it has read must not hold up its own restart.
 fn has_read(status: &InstanceStatus, config: &str) -> bool {
     status.config.as_deref().is_none_or(|read| read == config)
 }
