@@ -5,7 +5,7 @@ use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
 use pgherd_core::{
     backup::record::BackupLocation,
-    quantity::{parse_bytes, parse_duration},
+    quantity::{parse_bytes, parse_spec_duration},
 };
 use pgherd_crds::{
     Backup, BackupSchedule, Reason,
@@ -18,7 +18,7 @@ use super::{
     ScheduleRound, StoreTarget,
     attempts::{Retry, judge_run},
     backups::Finding,
-    decide::{Conclusion, LastRun, Task, is_counted_by_last_run, later, parse_reason, parse_time, pause_after},
+    decide::{Conclusion, LastRun, Task, later, parse_reason, parse_time, pause_after},
     verification_job::{DATA, SOCKETS, build_verification_job},
 };
 use crate::{
@@ -51,8 +51,7 @@ impl VerificationTask {
     pub fn of(schedule: &BackupSchedule, target: Option<&StoreTarget>) -> Result<Option<Self>, String> {
         let Some(verify) = &schedule.spec.verify else { return Ok(None) };
         let every = parse_every("spec.verify.every", &verify.every)?;
-        let published =
-            heal(schedule.status.as_ref().and_then(|status| status.verification.clone()).unwrap_or_default());
+        let published = schedule.status.as_ref().and_then(|status| status.verification.clone()).unwrap_or_default();
         let newest = target.and_then(StoreTarget::newest_to_verify);
         Ok(Some(Self {
             every,
@@ -67,18 +66,6 @@ impl VerificationTask {
 
 fn was_good(status: &VerificationStatus) -> bool {
     status.last_run_time.is_some() && status.last_success_time == status.last_run_time
-}
-
-/// See [`Task::published`].
-fn heal(status: VerificationStatus) -> VerificationStatus {
-    let (last, next) = (status.last_run_time.as_deref(), status.next_run_time.as_deref());
-    // The versions that left fields behind counted no attempts.
-    let is_left_over = status.attempts.is_none() && !is_counted_by_last_run(status.failures, last, next);
-    if was_good(&status) || is_left_over {
-        VerificationStatus { failures: None, attempts: None, ..status }
-    } else {
-        status
-    }
 }
 
 impl Task for VerificationTask {
@@ -230,7 +217,7 @@ fn find_largest_claim(round: &ScheduleRound<'_>) -> u64 {
 
 /// How often the user wants it; an error names the field.
 pub(super) fn parse_every(field: &str, every: &str) -> Result<SignedDuration, String> {
-    match parse_duration(every) {
+    match parse_spec_duration(every) {
         Ok(every) if every.is_positive() => Ok(every),
         Ok(_) => Err(format!("{field} must be positive")),
         Err(error) => Err(format!("{field}: {error}")),

@@ -40,7 +40,7 @@ use kube::{Resource, ResourceExt};
 use pgherd_core::{
     agent_api::Timings,
     postgres::roles::is_superuser,
-    quantity::{parse_bytes, parse_duration},
+    quantity::{parse_bytes, parse_spec_duration},
 };
 use pgherd_crds::{
     PostgresCluster, PostgresClusterSpec,
@@ -126,6 +126,7 @@ pub fn validate_cluster(
         image,
         instances: spec.instances,
         synchronous_mode,
+        is_mode_default: spec.synchronous.is_none(),
         acks,
         failover_delay_ms,
         failover_max_lag,
@@ -296,7 +297,8 @@ fn validate_synchronous(spec: &PostgresClusterSpec, problems: &mut Problems) -> 
 
 fn validate_failover(spec: &PostgresClusterSpec, problems: &mut Problems) -> (u64, Option<u64>) {
     let Some(failover) = &spec.failover else { return (0, None) };
-    let delay = failover.delay.as_deref().and_then(|text| problems.keep("spec.failover.delay", parse_duration(text)));
+    let delay =
+        failover.delay.as_deref().and_then(|text| problems.keep("spec.failover.delay", parse_spec_duration(text)));
     let max_lag = failover.max_lag.as_deref().and_then(|text| problems.keep("spec.failover.maxLag", parse_bytes(text)));
     (delay.and_then(|delay| u64::try_from(delay.as_millis()).ok()).unwrap_or(0), max_lag)
 }
@@ -307,7 +309,7 @@ fn validate_timings(spec: &PostgresClusterSpec, delay_ms: u64, problems: &mut Pr
     const SHORTEST_MS: u64 = 5_000;
     let usual = Timings::default();
     let text = spec.failover.as_ref().and_then(|failover| failover.stall_timeout.as_deref());
-    let timeout = text.and_then(|text| problems.keep(FIELD, parse_duration(text)));
+    let timeout = text.and_then(|text| problems.keep(FIELD, parse_spec_duration(text)));
     let stall_ms = timeout.map_or(usual.stall_ms, |timeout| u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX));
     if stall_ms < SHORTEST_MS {
         problems.add(FIELD, "must be 5s or longer, because a shorter stall can't be told from a busy moment");

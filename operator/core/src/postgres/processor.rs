@@ -23,7 +23,7 @@ pub struct OtherProcessor {
     pub databases: Vec<String>,
 }
 
-/// The record after primaries of two kinds. It fits no instance, so the warning stays until the user resets it.
+/// What agents up to 0.11.0 record after primaries of two kinds. It fits no instance.
 pub const SEVERAL_KINDS: &str = "several kinds";
 
 /// What follows from a look at the catalogs.
@@ -54,7 +54,7 @@ pub fn decide_processor(recorded: Option<&str>, own: &str, major: u32, databases
     }
 }
 
-/// The statement that deletes the record. A user runs it after the indexes are rebuilt.
+/// The statement that deletes the record.
 #[must_use]
 pub fn render_forget() -> String {
     format!("ALTER ROLE {REPLICATION_ROLE} RESET {SETTING}")

@@ -6,8 +6,6 @@ use super::layout::{clean, wrap};
 use crate::{
     diagnosis::Trouble,
     error::{DONE, NEEDS_YOU, NO_WRITES},
-    json::Fields,
-    time,
 };
 
 pub(crate) struct Style {
@@ -23,12 +21,9 @@ pub(crate) struct Style {
 impl Style {
     /// A command of kubectl with the user's flags. Without them it could reach another cluster of the same name.
     pub(crate) fn command(&self, command: &str) -> String {
-        let is_plain = |word: &str| word.chars().all(|letter| letter.is_alphanumeric() || "-_./:@".contains(letter));
-        let quote = |word: &String| match is_plain(word) {
-            true => format!(" {word}"),
-            false => format!(" '{}'", word.replace('\'', r"'\''")),
-        };
-        let flags: String = self.flags.iter().map(quote).collect();
+        // Only a NUL can't be quoted, and no argument has one.
+        let flags: String =
+            self.flags.iter().flat_map(|word| shlex::try_quote(word)).map(|it| format!(" {it}")).collect();
         let add_flags = |one: &str| {
             let (own, passed_on) = one.split_at(one.find(" -- ").unwrap_or(one.len()));
             clean(&format!("{own}{flags}{passed_on}"))
@@ -65,15 +60,6 @@ impl Style {
 
     pub(super) fn indent(&self, text: &str) -> Vec<String> {
         wrap(text, "  ", "  ", self.width)
-    }
-
-    /// A trouble's message. That of a restore in place begins with its target.
-    pub(super) fn message(&self, cluster: &serde_json::Value, trouble: &Trouble) -> String {
-        let is_running = trouble.reason == "Restoring" && cluster.time("status.restore.completedAt").is_none();
-        match cluster.time("spec.restore.target.time").filter(|_| is_running) {
-            Some(target) => format!("to {}, {}", time::second(target, &self.now), trouble.message),
-            None => trouble.message.clone(),
-        }
     }
 }
 

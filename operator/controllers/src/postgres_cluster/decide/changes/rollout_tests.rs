@@ -9,7 +9,7 @@ use crate::postgres_cluster::{
     decide::{Memory, decide},
     observe::{
         Observed, PodProblem,
-        testing::{at, settled},
+        testing::{at, make_outdated, settled},
         volumes::VolumeChange,
     },
     test_support::{cluster, validated},
@@ -313,17 +313,18 @@ fn only_a_single_instance_gets_the_present_agent_before_a_major_upgrade() {
 }
 
 #[test]
-fn an_archive_that_an_old_agent_refuses_gets_the_present_one_and_a_store_that_is_down_does_not() {
-    for (error, restarted) in
-        [("00000003.history does not belong here: it leaves", 2), ("the store can't be reached", 0)]
-    {
-        let mut cluster = Cluster::new("");
-        (cluster.seen.template.revision, cluster.seen.template.images) = (Some("r2".into()), vec![Some("new".into())]);
-        cluster.seen.pods[0].images = vec![Some("old".into())];
-        cluster.seen.pods[0].answer.as_mut().expect("it answers").archive.last_error = Some(error.to_owned());
-        cluster.rounds(20);
-        assert_eq!(cluster.restarted.len(), restarted, "{error}");
-    }
+fn outdated_agents_restart_on_request_and_keep_their_volumes() {
+    let mut cluster = Cluster::new("");
+    cluster.seen.pods.iter_mut().for_each(make_outdated);
+    cluster.seen.template.revision = Some("r2".to_owned());
+    cluster.rounds(20);
+    assert_eq!(cluster.restarted, [""; 0]);
+    cluster.round(|cluster| cluster.requests.restart = Some("now".to_owned()));
+    let actions = Vec::from_iter((0..30).map(|_| cluster.rounds(1).action));
+    assert_eq!(cluster.restarted, ["shop-2", "shop-1"]);
+    assert!(matches!(actions.last(), Some(Action::Planned(PlannedAction::HandOver(_)))), "{actions:?}");
+    let deletes = |it: &Action| matches!(it, Action::Planned(PlannedAction::Restart(it)) if !it.claims.is_empty());
+    assert!(!actions.iter().any(deletes));
 }
 
 #[test]
