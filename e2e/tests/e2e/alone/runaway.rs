@@ -20,6 +20,8 @@ const FIND_BYSTANDER: &str =
     "SELECT pid FROM pg_stat_activity WHERE application_name = 'bystander' AND wait_event = 'PgSleep'";
 /// With a lower limit, the reserve is smaller than the code of the unoptimised agent. The kernel then sometimes acts before the guard.
 const RELIABLE_FROM_MIB: u32 = 512;
+/// A guard that is too slow still holds most crowds, so one crowd would show little.
+const FURTHER_CROWDS: u32 = 10;
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
@@ -70,6 +72,9 @@ async fn compare(limit_mib: u32) -> Result<()> {
         for workload in workloads::list_excessive(limit_mib) {
             wrong.extend(run_in_both(&guarded, &plain, &workload, is_reliable).await?);
         }
+        if is_reliable {
+            wrong.extend(repeat_crowd(&guarded, limit_mib).await?);
+        }
         claim(wrong.is_empty(), || format!("with {limit_mib} MiB: {wrong:#?}"))?;
         if is_reliable { expect_reports(&guarded).await } else { Ok(()) }
     })
@@ -107,6 +112,27 @@ async fn run_in_both(
     Ok(((is_strict && with != workload.guarded) || with > without).then(|| format!("{row}: {said}")))
 }
 
+/// Returns the first crowd that the guard has not held.
+async fn repeat_crowd(cluster: &Cluster, limit_mib: u32) -> Result<Option<String>> {
+    let crowd = workloads::build_crowd(limit_mib);
+    for round in 1..=FURTHER_CROWDS {
+        let (outcome, said) = run(cluster, &crowd).await?;
+        if outcome != crowd.guarded {
+            return Ok(Some(format!("{}, round {round}: {outcome:?}: {said}", crowd.name)));
+        }
+    }
+    Ok(None)
+}
+
+/// The guard must continue every session that it has paused.
+async fn await_nobody_paused(cluster: &Cluster, pod: &str) -> Result<()> {
+    until("the paused sessions to continue", TIMEOUT, async || {
+        let stopped = shell(cluster, pod, "grep -ls '^State:.T' /proc/[0-9]*/status || true").await?;
+        Ok(if stopped.trim().is_empty() { Polled::Done(()) } else { Polled::NotYet(stopped) })
+    })
+    .await
+}
+
 /// Returns the outcome, and the workload's error.
 async fn run(cluster: &Cluster, workload: &Workload) -> Result<(Outcome, String)> {
     let instances = cluster.object().await?.spec.instances;
@@ -126,6 +152,9 @@ async fn run(cluster: &Cluster, workload: &Workload) -> Result<(Outcome, String)
     .await?;
     let result = shell(cluster, &pod, &workload.script).await;
     let survives = psql(&cluster.namespace, &pod, "app", FIND_BYSTANDER).await.is_ok_and(|found| found == bystander);
+    if survives {
+        await_nobody_paused(cluster, &pod).await?;
+    }
     let outcome = match (&result, survives) {
         (_, false) => Outcome::EndsOthers,
         (Ok(_), true) => Outcome::Completes,

@@ -2,14 +2,9 @@
 
 /// `hold` takes so many megabytes, and keeps them for so many seconds. `spin` only keeps the processor busy.
 /// `fill_caches` leaves 6 MB in an idle session.
-///
-/// `hold` takes at most 20 MB in a second, and keeps the processor busy meanwhile. At the full speed of a fast processor, a crowd
-/// of queries can use up the guard's reserve before the chosen sessions have ended.
 pub(super) const SETUP: &str = "CREATE EXTENSION dblink;
     CREATE PROCEDURE hold(megabytes int, seconds int) LANGUAGE plpgsql AS $$ DECLARE kept text[]; BEGIN
-      FOR i IN 1..megabytes LOOP kept[i] := repeat('x', 1000000);
-        WHILE clock_timestamp() < now() + i * interval '50ms' LOOP END LOOP; END LOOP;
-      COMMIT; PERFORM pg_sleep(seconds); END $$;
+      FOR i IN 1..megabytes LOOP kept[i] := repeat('x', 1000000); END LOOP; COMMIT; PERFORM pg_sleep(seconds); END $$;
     CREATE PROCEDURE spin(seconds int) LANGUAGE plpgsql AS $$ BEGIN
       WHILE clock_timestamp() < now() + seconds * interval '1s' LOOP PERFORM repeat('x', 1000000); END LOOP; END $$;
     CREATE PROCEDURE fill_caches() LANGUAGE plpgsql AS $$ BEGIN
@@ -85,7 +80,6 @@ pub(super) fn list_excessive(limit_mib: u32) -> Vec<Workload> {
     let buffer = sql(&format!("SELECT length(string_agg(line, '')) FROM ({rows}) lines;"));
     let stubborn = sql("DO $$ DECLARE kept text[]; BEGIN FOR i IN 1..1600 LOOP BEGIN kept[i] := repeat('x', 1000000);
         EXCEPTION WHEN out_of_memory THEN NULL; END; END LOOP; RAISE 'the loop has ended'; END $$;");
-    let crowd = format!("seq 12 | xargs -P 12 -I N psql app -qc 'CALL hold({}, 3)'", limit_mib / 7);
     let decoding = format!(
         "psql app -qc \"SELECT pg_logical_emit_message(true, 'test', repeat('x', 1000000)) FROM generate_series(1, {limit_mib})\" >/dev/null"
     );
@@ -106,10 +100,16 @@ pub(super) fn list_excessive(limit_mib: u32) -> Vec<Workload> {
         ("that sort on a replica", Place::Replica, sort, Outcome::FailsAlone),
         ("a buffer that keeps growing", Place::Primary, buffer, Outcome::FailsAlone),
         ("a loop that catches errors", Place::Primary, stubborn, Outcome::FailsAlone),
-        ("twelve medium queries at once", Place::Primary, crowd, Outcome::FailsAlone),
         ("a huge result in psql", Place::Primary, sql(&format!("{rows};")), Outcome::FailsAlone),
         ("a pool of idle sessions", Place::Primary, pool, Outcome::Completes),
         ("logical decoding of a huge transaction", Place::Primary, decoding, Outcome::FailsAlone),
     ];
-    rows.map(|(name, place, script, guarded)| Workload { name, place, script, guarded }).into()
+    let rows = rows.map(|(name, place, script, guarded)| Workload { name, place, script, guarded });
+    rows.into_iter().chain([build_crowd(limit_mib)]).collect()
+}
+
+/// Twelve queries take memory as fast as they can.
+pub(super) fn build_crowd(limit_mib: u32) -> Workload {
+    let script = format!("seq 12 | xargs -P 12 -I N psql app -qc 'CALL hold({}, 3)'", limit_mib / 7);
+    Workload { name: "twelve medium queries at once", place: Place::Primary, script, guarded: Outcome::FailsAlone }
 }
