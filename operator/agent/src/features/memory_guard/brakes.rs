@@ -31,9 +31,11 @@ struct Order {
     threshold: Option<u64>,
 }
 
+type BrakeThread<'scope> = ScopedJoinHandle<'scope, io::Result<()>>;
+
 /// The watching thread's end of the brakes.
 pub(super) struct Brakes<'scope> {
-    threads: Vec<(Sender<Arc<Order>>, ScopedJoinHandle<'scope, io::Result<()>>)>,
+    threads: Vec<(Sender<Arc<Order>>, BrakeThread<'scope>)>,
     stopped: Receiver<Paused>,
     threshold: Option<u64>,
 }

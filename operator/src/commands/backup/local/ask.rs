@@ -175,7 +175,7 @@ mod tests {
     fn complete() -> BackupOutcome {
         let outcome = json!({"outcome": "completed", "id": "b", "destination": "s3://b/", "systemId": "7", "serverVersion": 170_006,
             "timeline": 1, "startLsn": "0/3000060", "stopLsn": "0/3000120", "startedAt": "", "completedAt": "", "bytes": 9,
-            "storedBytes": 3, "tookMs": 2, "streamMs": 1});
+            "storedBytes": 3, "chainLength": 1, "tookMs": 2, "streamMs": 1});
         from_value(outcome).unwrap()
     }
 
