@@ -63,16 +63,22 @@ pub(crate) async fn write_and_archive(instance: &Instance) {
     assert_eq!((status.archive.last_error, status.archive.refused), (None, false));
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_second_copy_of_a_backup_is_refused_where_the_first_one_archives() {
-    let root = tempfile::tempdir_in("/tmp").unwrap();
-    let minio = Server::start_minio(root.path()).await;
-    let live = cluster(&minio, "live", None);
+/// Runs a cluster until it has archived WAL and made a backup, and returns the place of both.
+async fn leave_backup(minio: &Server) -> ClusterLocation {
+    let live = cluster(minio, "live", None);
     let source = bring_up(&live, 1).await.pop().unwrap();
     write_and_archive(&source).await;
     back_up(&source).await;
     let location = own_location(&source.agent).unwrap();
     source.terminate().await;
+    location
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_second_copy_of_a_backup_is_refused_where_the_first_one_archives() {
+    let root = tempfile::tempdir_in("/tmp").unwrap();
+    let minio = Server::start_minio(root.path()).await;
+    let location = leave_backup(&minio).await;
 
     let first = cluster(&minio, "copies", Some(&location));
     let one = bring_up(&first, 1).await.pop().unwrap();
@@ -125,12 +131,7 @@ async fn the_second_copy_of_a_backup_is_refused_where_the_first_one_archives() {
 async fn a_recovery_waits_to_see_its_own_archive_unless_that_is_in_another_store() {
     let root = tempfile::tempdir_in("/tmp").unwrap();
     let minio = Server::start_minio(root.path()).await;
-    let live = cluster(&minio, "live", None);
-    let source = bring_up(&live, 1).await.pop().unwrap();
-    write_and_archive(&source).await;
-    back_up(&source).await;
-    let mut location = own_location(&source.agent).unwrap();
-    source.terminate().await;
+    let mut location = leave_backup(&minio).await;
     let proxy = Proxy::start(&minio.config.endpoint);
     proxy.inject(Fault::SlowDown, usize::MAX, 1, |head| head.contains("copies"));
     let through_proxy = |source: &ClusterLocation| {
