@@ -1,6 +1,9 @@
 //! Arranges the sessions that wait for locks in trees, and decides when the status names the root of one.
 
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -15,6 +18,8 @@ const BREAK_MS: u64 = 10_000;
 const RENEWED_AFTER_MS: u64 = 60_000;
 /// Shorter waits make no queue, unless the same transaction causes them again and again.
 const QUEUED_MS: u64 = 1_000;
+/// A queue is a cause when it has lasted for this many milliseconds, or when its root is as old.
+pub(super) const LONG_WAIT_MS: u64 = 5_000;
 const MAX_QUEUES: usize = 3;
 const MAX_ROWS: usize = 8;
 const STATEMENT_CHARS: usize = 120;
@@ -101,6 +106,19 @@ impl LockQueue {
 
     fn has_long_wait(&self) -> bool {
         self.harmful_ms >= QUEUED_MS || self.waiters.iter().any(|waiter| waiter.waited_ms >= QUEUED_MS)
+    }
+
+    /// A root that waits itself is only as far as the look has come. Without the start of its transaction, the root of short waits may
+    /// be another one each time.
+    fn has_known_root(&self) -> bool {
+        let is_root = self.harmful_ms > 0 && self.root.wait != WaitKind::Lock;
+        is_root && (self.root.transaction_start.is_some() || self.harmful_ms >= QUEUED_MS)
+    }
+
+    /// Several sessions behind one old transaction are blocked from the first look on, however short their waits are.
+    fn is_behind_old_root(&self) -> bool {
+        let age_ms = self.root.transaction_start.map(|start| self.at.duration_since(start).as_millis());
+        self.has_known_root() && (self.waiting > 1 || self.is_retried()) && age_ms >= Some(LONG_WAIT_MS.into())
     }
 
     fn key(&self) -> RootKey {
@@ -205,13 +223,21 @@ struct Holdup {
 }
 
 impl LockWatch {
+    /// How many sessions wait behind a holder that was not seen to take over from another one. They may be blocked for good, so their
+    /// waits are no evidence that sessions take turns. Call this before [`Self::note`].
+    #[must_use]
+    pub fn count_unmoved(&self, queues: &[LockQueue]) -> usize {
+        let holding = BTreeSet::from_iter(queues.iter().map(LockQueue::key));
+        let gone = self.roots.iter().filter(|(key, _)| !holding.contains(key));
+        let released = gone.map(|(_, holdup)| holdup.blockage.waiting).max().unwrap_or_default();
+        let has_taken_over =
+            |queue: &LockQueue| !self.roots.contains_key(&queue.key()) && released * 2 >= queue.waiting;
+        queues.iter().filter(|queue| queue.has_known_root() && !has_taken_over(queue)).map(|queue| queue.waiting).sum()
+    }
+
     /// Takes the present queues, and returns the one to report.
     pub fn note(&mut self, queues: &[LockQueue], now_ms: u64) -> Option<Blockage> {
-        // A root that waits itself is only as far as the look has come.
-        let is_root = |queue: &&LockQueue| queue.harmful_ms > 0 && queue.root.wait != WaitKind::Lock;
-        // Without the start of its transaction, the root of short waits may be another one each time.
-        let is_known = |queue: &&LockQueue| queue.root.transaction_start.is_some() || queue.harmful_ms >= QUEUED_MS;
-        for queue in queues.iter().filter(is_root).filter(is_known) {
+        for queue in queues.iter().filter(|queue| queue.has_known_root()) {
             let (key, LockQueue { root, waiting, harmful_ms, is_exact, .. }) = (queue.key(), queue);
             let known = self.roots.get(&key).map_or(0, |it| it.lasted_ms + now_ms.saturating_sub(it.seen_at_ms));
             let root = Backend { statement: String::new(), ..root.clone() };
@@ -233,6 +259,9 @@ impl LockWatch {
     pub fn keep_lasting(&self, mut queues: Vec<LockQueue>) -> Vec<LockQueue> {
         for queue in &mut queues {
             queue.held_ms = self.roots.get(&queue.key()).map_or(0, |holdup| holdup.lasted_ms);
+            if queue.is_behind_old_root() {
+                queue.held_ms = queue.held_ms.max(LONG_WAIT_MS);
+            }
         }
         queues.retain(|queue| queue.held_ms >= QUEUED_MS || queue.has_long_wait());
         queues.sort_by_key(|queue| Reverse(queue.severity()));
@@ -295,6 +324,18 @@ mod tests {
         let waits = [harmless, vec![wait(8, "relation", 61, &[6])]].concat();
         let reported = LockWatch::default().note(&build(&waits), 0).unwrap();
         assert_eq!((reported.root.pid, reported.root.statement.as_str()), (3, ""));
+    }
+
+    #[test]
+    fn sessions_take_turns_only_when_a_queue_of_their_size_has_had_another_holder() {
+        let mut watch = LockWatch::default();
+        let mut look = |second: u64, root, count| {
+            let queues = build(&Vec::from_iter((10..10 + count).map(|pid| wait(pid, "tuple", 1, &[root]))));
+            let unmoved = watch.count_unmoved(&queues);
+            watch.note(&queues, second * 1_000);
+            unmoved
+        };
+        assert_eq!([look(0, 2, 1), look(1, 3, 30), look(2, 3, 30), look(3, 4, 29), look(4, 5, 30)], [1, 30, 30, 0, 0]);
     }
 
     #[test]

@@ -106,6 +106,9 @@ pub struct Summary {
     /// `Other` one in a short statement.
     #[serde(skip_serializing_if = "Load::is_empty")]
     pub lock_roots: Load,
+    /// The part of those waits whose holder was not seen to take over from another one.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub unmoved_lock_ms: u64,
     /// The load by statement.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub statements: Vec<Share>,
@@ -255,6 +258,7 @@ impl Summary {
         self.long_load.add(&other.long_load);
         self.lock_roots.add(&other.lock_roots);
         self.row_lock_ms += other.row_lock_ms;
+        self.unmoved_lock_ms += other.unmoved_lock_ms;
         let own = [&mut self.statements, &mut self.applications, &mut self.just_ended];
         for (own, more) in own.into_iter().zip([&other.statements, &other.applications, &other.just_ended]) {
             *own = merge_shares(take(own).into_iter().chain(more.iter().cloned()));
@@ -292,7 +296,7 @@ impl Summary {
         loads.into_iter().flat_map(|load| load.0.values_mut()).for_each(scale);
         self.tables.iter_mut().flat_map(TableFigures::amounts).for_each(scale);
         self.counters.iter_mut().flat_map(Counters::amounts).for_each(scale);
-        self.awaited.values_mut().chain([&mut self.row_lock_ms]).for_each(scale);
+        self.awaited.values_mut().chain([&mut self.row_lock_ms, &mut self.unmoved_lock_ms]).for_each(scale);
         self.throttled.iter_mut().map(|throttled| &mut throttled.ms).for_each(scale);
     }
 

@@ -121,7 +121,7 @@ impl TableFigures {
     }
 
     /// A sequential scan handles a page's rows much faster than an index does.
-    fn work(&self) -> u64 {
+    pub(super) fn work(&self) -> u64 {
         self.pages + self.lookups + self.rows_fetched + self.rows_read / 10
     }
 

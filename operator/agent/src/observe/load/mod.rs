@@ -13,11 +13,11 @@ pub mod tables;
 use std::sync::atomic::Ordering;
 
 use pgherd_core::load::{
-    LoadSample, Questions, WaitKind,
+    LoadSample, Questions,
     bottleneck::{BottleneckWatch, find_bottleneck},
     counters::CounterWatch,
     holders::{Holder, HolderWatch},
-    locks::{Blockage, LockQueue, LockWatch},
+    locks::{Blockage, LockWatch},
     summary::{Summary, Throttled},
     throttling::ThrottleWatch,
 };
@@ -40,8 +40,6 @@ const PAUSE_FACTOR: u64 = 4;
 /// It is also this many milliseconds for each session that the look has met. That is its cost, which its time on a busy machine is not.
 const PAUSE_MS_PER_SESSION: u64 = 6;
 const LONGEST_PAUSE_MS: u64 = 8_000;
-/// A queue is a cause when it has lasted for this many milliseconds, or when its root is as old.
-const OLD_ROOT_MS: u64 = 5_000;
 const MANY_CONNECTIONS_PER_SECOND: u64 = 5;
 /// One look stands for no more time than this.
 const LONGEST_WEIGHT_MS: u64 = 30_000;
@@ -149,6 +147,7 @@ impl Watching {
         let before = std::mem::replace(&mut self.counters, CpuCounters::observe());
         let throttled = self.counters.zip(before).map(|(now, before)| now.since(before, ms));
         let known = self.shown.clone();
+        let unmoved = sample.queues.as_deref().map_or(0, |queues| self.locks.count_unmoved(queues));
         let blockage = match &sample.queues {
             Some(queues) => self.locks.note(queues, at.0 / 1_000_000),
             None => known.0.clone(),
@@ -165,18 +164,18 @@ impl Watching {
             self.shown = (blockage.clone(), limit);
             agent.board.update(|status| (status.health.blockage, status.health.throttling_limit) = (blockage, limit));
         }
-        self.record(agent, sample, (at, ms), throttled.filter(|throttled| throttled.ms > 0), has_backup);
+        let summary = Summary {
+            throttled: throttled.filter(|throttled| throttled.ms > 0),
+            has_backup,
+            holders: self.holders.clone(),
+            unmoved_lock_ms: unmoved as u64 * ms,
+            ..Summary::of_sample(&sample, ms)
+        };
+        self.record(agent, sample, summary, (at, ms));
     }
 
     /// The sample was taken at this time, and stands for so many milliseconds.
-    fn record(
-        &mut self,
-        agent: &Agent,
-        sample: LoadSample,
-        (at, ms): (Boottime, u64),
-        throttled: Option<Throttled>,
-        has_backup: bool,
-    ) {
+    fn record(&mut self, agent: &Agent, sample: LoadSample, summary: Summary, (at, ms): (Boottime, u64)) {
         let mut sessions = sample.active.iter().chain(&sample.just_ended).peekable();
         let is_busy = sessions.peek().is_some();
         let has_client_in_own = sessions.any(|session| session.process.is_none() && session.database == "postgres");
@@ -187,38 +186,14 @@ impl Watching {
         if counters.is_some_and(|it| it.connections * 1_000 >= MANY_CONNECTIONS_PER_SECOND * ms.max(LOOK_EVERY_MS)) {
             agent.load.note_question();
         }
-        let summary = Summary {
-            throttled,
-            has_backup,
-            counters,
-            holders: self.holders.clone(),
-            ..Summary::of_sample(&sample, ms)
-        };
-        let queues = sample.queues.map(|queues| self.keep_lasting(queues));
+        let queues = sample.queues.map(|queues| self.locks.keep_lasting(queues));
         if queues.iter().flatten().any(|queue| !queue.is_retried()) {
             self.locks_due_at = at.plus_millis(LOCKS_EVERY_MS);
         }
-        agent.load.recorder().note_sample(summary, queues, ms);
+        agent.load.recorder().note_sample(Summary { counters, ..summary }, queues, ms);
         if is_busy || agent.load.is_asked() {
             agent.load.busy.notify_one();
         }
-    }
-
-    /// Several sessions behind one old transaction are blocked from the first look on. They don't take turns, however short their waits.
-    fn keep_lasting(&self, queues: Vec<LockQueue>) -> Vec<LockQueue> {
-        let mut lasting = self.locks.keep_lasting(queues.clone());
-        let is_blocked = |queue: &LockQueue| {
-            let is_retried = lasting.iter().any(|it| it.root.pid == queue.root.pid && it.is_retried());
-            let age_ms = queue.root.transaction_start.map(|start| queue.at.duration_since(start).as_millis());
-            let is_root = queue.root.wait != WaitKind::Lock && queue.harmful_ms > 0;
-            is_root && (queue.waiting > 1 || is_retried) && age_ms >= Some(OLD_ROOT_MS.into())
-        };
-        let blocked = queues.into_iter().find(is_blocked);
-        if let Some(queue) = blocked.filter(|_| lasting.first().is_none_or(|it| it.lasted_ms() < OLD_ROOT_MS)) {
-            lasting.retain(|other| other.root.pid != queue.root.pid);
-            lasting.insert(0, LockQueue { held_ms: OLD_ROOT_MS, ..queue });
-        }
-        lasting
     }
 
     fn show_bottleneck(&mut self, agent: &Agent, at: Boottime) {

@@ -129,9 +129,7 @@ async fn run(name: &str, variant: Variant) -> Vec<String> {
         let all = serde_json::json!({"verdicts": verdicts, "presents": presents, "history": history});
         fs::write(Path::new(&folder).join(format!("{name}-{variant:?}.json")), all.to_string()).unwrap();
     }
-    let is_early =
-        |verdict: &&String| *verdict == "none" || workload.find("effect").is_some_and(|it| fits(verdict, it));
-    let wrong = verdicts.iter().skip_while(is_early).find(|verdict| *verdict != "none" && !fits(verdict, expected));
+    let wrong = verdicts.iter().find(|verdict| *verdict != "none" && !fits(verdict, expected));
     let (last, afterwards) = (verdicts.last().unwrap(), judge(&history));
     let may_miss = neighbour.is_some() && workload.find("hidden").is_some();
     let is_bad = |verdict: &str| !(fits(verdict, expected) || may_miss && verdict == "none");

@@ -100,8 +100,8 @@ impl Stage {
                 "hold" => self.hold(self.reach("forgotten"), rest).await,
                 "hold-on-replica" => self.hold(reach(self.replica.as_ref().unwrap(), "forgotten"), rest).await,
                 "stop-replica" => self.replica.take().unwrap().terminate().await,
-                "expect" | "effect" | "hidden" | "sizes" | "timeout" | "pool" | "set" | "replica" | "leave"
-                | "stall" | "clients" => {}
+                "expect" | "hidden" | "sizes" | "timeout" | "pool" | "set" | "replica" | "leave" | "stall"
+                | "clients" => {}
                 other => panic!("a workload has no word {other}"),
             }
         }

@@ -5,7 +5,6 @@
 //! | word | meaning |
 //! |---|---|
 //! | `expect KIND WORD...` | The cause, and words that its description must have. |
-//! | `effect KIND` | A true effect of the cause. It may be named until the first look at the tables has found the root. |
 //! | `hidden` | Beside the neighbour, the evidence may be missing. A wrong cause still fails the run. |
 //! | `sizes USUAL OTHER` | What stands for `SIZE`. |
 //! | `timeout NAME=VALUE` | The setting of the variant with impatient clients. |

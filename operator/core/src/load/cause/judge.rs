@@ -9,14 +9,13 @@ use super::{
 use crate::load::{
     WaitKind::{self, Advisory, Client, Disk, Lock, Other, Replica},
     history::Record,
+    locks::LONG_WAIT_MS,
     shape::Shape,
     summary::{Share, Summary},
     tables::TableFigures,
     text::is_pooler_reset,
 };
 
-/// Shorter waits for a lock are the ordinary work of a database.
-const LONG_WAIT_MS: u64 = 5_000;
 /// A few samples prove nothing, so a shorter record needs as much load as one of this length.
 const LEAST_RECORD_MS: u64 = 7_000;
 /// In hundredths of a session: enough for a fault that is plain to see, such as a missing index.
@@ -198,10 +197,19 @@ impl<'a> Court<'a> {
         self.claim_kind(kind, Cause::Waits(kind, self.find_most(kind)?))
     }
 
-    /// It leaves out the waits behind a slow replica or a slow disk.
+    /// The part of [`Summary::lock_roots`] behind statements that work on tables which no look has covered yet.
+    fn measure_unexamined_roots(&self) -> u64 {
+        let is_examined = |share: &Share| list_tables_of(self.summary, share).iter().any(|table| table.work() > 0);
+        let holders = self.summary.statements.iter().filter(|share| share.blocking_ms > 0 && !is_examined(share));
+        holders.map(|share| share.blocking_ms.saturating_mul(work_of(share)) / share.load.total().max(1)).sum()
+    }
+
+    /// It leaves out the waits that have another root, or may still turn out to have one.
     fn claim_contention(&self) -> Option<Claim<'a>> {
         let roots = &self.summary.lock_roots;
-        let ms = self.summary.load.of(Lock) - self.measure_followers(roots.of(Replica) + roots.of(Disk));
+        let others_ms = roots.of(Replica) + roots.of(Disk) + self.measure_unexamined_roots();
+        let others_ms = (others_ms + self.summary.unmoved_lock_ms).min(roots.total());
+        let ms = self.summary.load.of(Lock) - self.measure_followers(others_ms);
         let cause = Cause::Contention(self.find_most(Lock)?, self.summary);
         Some(Claim { cause, ms, long_ms: self.summary.long_load.of(Lock).min(ms) })
     }

@@ -86,6 +86,21 @@ fn figures_that_support_no_cause_give_none() {
 }
 
 #[test]
+fn sessions_are_said_to_take_turns_only_when_no_other_root_is_left() {
+    let behind = |holder, changes: &[fn(&mut Summary)]| {
+        let mut record = with(&[(1, Cpu, holder), (9, Lock, "UPDATE")], changes);
+        (record.summary.lock_roots.0, record.summary.statements[1].blocking_ms) = ([(Cpu, 900)].into(), 900);
+        name(&record)
+    };
+    let unexplained = "SELECT f(a) FROM orders WHERE id < ?";
+    let read_little: fn(&mut Summary) = |it| it.tables[0].rows_read = 10;
+    assert_eq!(behind(SEARCH, &[]), "none", "the tables were not looked at yet");
+    assert_eq!(behind(SEARCH, &[scan]), "missingIndex");
+    assert_eq!(behind(unexplained, &[scan, read_little]), "lockContention");
+    assert_eq!(behind(unexplained, &[scan, read_little, |it| it.unmoved_lock_ms = 900]), "none");
+}
+
+#[test]
 fn a_table_that_another_statement_reads_whole_is_not_blamed() {
     for slow in ["SELECT FROM a JOIN b USING (id)", "SELECT f(a) FROM orders WHERE id < ?"] {
         assert_eq!(name(&with(&[(3, Cpu, slow), (2, Cpu, "SELECT count(*) FROM orders")], &[scan])), "none");
