@@ -67,10 +67,15 @@ pub(crate) async fn suspend(session: &Session, incoming: Incoming) -> Result<(),
 
 /// Runs statements in one transaction, in which none of the users' event triggers fires.
 pub(crate) async fn execute_quietly(session: &Session, statements: &str) -> Result<(), SqlError> {
+    session.execute(&render_quiet(session, statements).await?).await
+}
+
+/// The same as text. A trial that is rolled back needs it too, because a trigger can advance a sequence.
+pub(crate) async fn render_quiet(session: &Session, statements: &str) -> Result<String, SqlError> {
     let triggers = session.query(EVENT_TRIGGERS, &[]).await?;
     let [silence, restore] =
         [0, 1].map(|column| triggers.iter().map(|row| row.get::<_, &str>(column)).collect::<Vec<_>>().join(";"));
-    session.execute(&format!("{silence}; {statements}; {restore}")).await
+    Ok(format!("{silence}; {statements}; {restore}"))
 }
 
 /// Restores all of it in one transaction.

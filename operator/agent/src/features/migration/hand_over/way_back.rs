@@ -13,6 +13,7 @@ use tokio_postgres::{Config, config::SslMode};
 use crate::{
     features::migration::{
         MigrationError, TIMEOUT,
+        follow::suspension::render_quiet,
         servers::{access::FOR_COPIES, plan::Plan, side::Side, statements::NAME, subscription::execute_with_password},
     },
     postgres::{
@@ -87,15 +88,16 @@ impl WayBack {
     async fn try_out(&self, plan: &Plan<'_>, ours: &Side) -> Result<Verdict, SqlError> {
         self.admit(ours).await?;
         for database in &plan.databases {
-            // A subscription ignores `connect_timeout`.
-            let attempt = format!(
-                "BEGIN; SET LOCAL statement_timeout = '5s'; CREATE SUBSCRIPTION pgherd_probe CONNECTION {} PUBLICATION {NAME} \
-                 WITH (slot_name = NONE, create_slot = false, enabled = false, copy_data = false); ROLLBACK",
+            let source = plan.source.connect(&database.there, TIMEOUT).await?;
+            let probe = format!(
+                "CREATE SUBSCRIPTION pgherd_probe CONNECTION {} PUBLICATION {NAME} \
+                 WITH (slot_name = NONE, create_slot = false, enabled = false, copy_data = false)",
                 quote_literal(&self.render_conninfo(&database.here))
             );
-            if let Err(error) =
-                execute_with_password(&plan.source.connect(&database.there, TIMEOUT).await?, &attempt).await
-            {
+            let probe = render_quiet(&source, &probe).await?;
+            // A subscription ignores `connect_timeout`.
+            let attempt = format!("BEGIN; SET LOCAL statement_timeout = '5s'; {probe}; ROLLBACK");
+            if let Err(error) = execute_with_password(&source, &attempt).await {
                 return error.answer().map(|why| Verdict::Fails(why.to_owned())).ok_or(error);
             }
         }
