@@ -29,7 +29,10 @@ pub struct Moving {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages say what each one means")]
 pub enum ChoiceError {
-    #[error("the other server has no database {0}: correct spec.migration.databases")]
+    #[error(
+        "the other server has no database {0} that admits connections and is not a template: correct spec.migration.databases, or \
+         change that database with ALTER DATABASE"
+    )]
     Missing(String),
     #[error(
         "the database postgres can only be copied under another name, because this cluster needs its own: set \
