@@ -1,10 +1,8 @@
 //! Runs PostgreSQL's client programs as the superuser, whatever settings the database has.
 
-use std::{io, path::Path, process::Stdio};
+use std::{io, path::Path};
 
-use tokio::io::AsyncWriteExt;
-
-use crate::realistic::Clients;
+use crate::realistic::{Clients, run_client};
 
 /// These override the database's own settings, so that its values and definitions are always written in the same way.
 const SETTINGS: [&str; 22] = [
@@ -72,15 +70,7 @@ async fn run(
     input: &str,
 ) -> io::Result<String> {
     let connection = format!("{} client_encoding={encoding}", build_connection(database, &SETTINGS));
-    let mut command = tokio::process::Command::from(server(program));
-    command.args(arguments).args(["-d", &connection]).kill_on_drop(true);
-    let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    child.stdin.take().unwrap().write_all(input.as_bytes()).await?;
-    let output = child.wait_with_output().await?;
-    if !output.status.success() {
-        return Err(io::Error::other(format!("{program} failed in {database}: {}", decode(&output.stderr))));
-    }
-    Ok(decode(&output.stdout))
+    Ok(decode(&run_client(server, program, arguments, &connection, input).await?))
 }
 
 /// Bytes that are not UTF-8 are shown with their values, so that different bytes stay different.

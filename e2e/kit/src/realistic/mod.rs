@@ -110,16 +110,27 @@ async fn run(
 ) -> io::Result<String> {
     let name = database.replace('\\', r"\\").replace('\'', r"\'");
     let connection = format!("user=postgres dbname='{name}' client_encoding=UTF8 options='{OPTIONS}'");
+    Ok(String::from_utf8_lossy(&run_client(server, program, arguments, &connection, input).await?).into_owned())
+}
+
+/// Runs one of PostgreSQL's client programs with this connection string, and returns its output.
+pub(crate) async fn run_client(
+    server: &impl Clients,
+    program: &str,
+    arguments: &[&str],
+    connection: &str,
+    input: &str,
+) -> io::Result<Vec<u8>> {
     let mut command = tokio::process::Command::from(server(program));
-    command.args(arguments).args(["-d", &connection]).kill_on_drop(true);
+    command.args(arguments).args(["-d", connection]).kill_on_drop(true);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     child.stdin.take().unwrap().write_all(input.as_bytes()).await?;
     let output = child.wait_with_output().await?;
     if !output.status.success() {
         return Err(io::Error::other(format!(
-            "{program} failed in {database}: {}",
+            "{}\n{program} has failed with {connection}",
             String::from_utf8_lossy(&output.stderr)
         )));
     }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    Ok(output.stdout)
 }
