@@ -124,12 +124,20 @@ const DEFAULTS: &[(&str, &str)] = &[
     ("tcp_keepalives_idle", "10"),
     ("tcp_keepalives_interval", "5"),
     ("tcp_keepalives_count", "3"),
+    // A start after a crash would otherwise open and flush each file, which takes a minute for 100,000 files.
+    ("recovery_init_sync_method", "syncfs"),
 ];
 
-/// A process that notes which blocks the WAL changes, for incremental backups (PostgreSQL 17 and later). The user turns it on.
+/// A process that notes which blocks the WAL changes, for incremental backups (PostgreSQL 17 and later).
 /// While it is on, the end of a recovery waits for the summaries up to there (`CleanupAfterArchiveRecovery` in `xlog.c`), which
 /// was seen to take 12 to 25 s: a promotion goes without.
-const SUMMARIZE_WAL: &str = "summarize_wal";
+pub const SUMMARIZE_WAL: &str = "summarize_wal";
+
+/// The default of a cluster whose schedule asks for incremental backups. An older PostgreSQL does not start with it.
+#[must_use]
+pub fn fit_summaries(wants_summaries: bool, major: u32) -> Option<(String, String)> {
+    (wants_summaries && major >= 17).then(|| (SUMMARIZE_WAL.to_owned(), "on".to_owned()))
+}
 
 /// A copy holds its source's logical subscriptions. With none of these it runs none of them, even once it has left recovery: they would
 /// take the source's replication slots at the publishers and move them on, and the source would never see what it missed.
