@@ -15,7 +15,7 @@ use crate::{
 /// Bounds of the cost decision, after Patroni's `threshold_megabytes` and `threshold_backup_size_percentage`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CostLimits {
-    /// With more WAL to replay than this many bytes, an instance is copied.
+    /// With more WAL to replay than this many bytes, an instance is copied, unless that is less than a tenth of the backup.
     pub max_wal_bytes: u64,
     /// With more WAL than this share of the backup's size in percent, an instance is copied...
     pub max_wal_percent: u64,
@@ -30,12 +30,13 @@ impl Default for CostLimits {
 }
 
 impl CostLimits {
-    /// The most WAL in bytes that is worth it with a backup of `copy_bytes`.
+    /// The most WAL in bytes that is worth it with a backup of `copy_bytes`. A copy of a large instance goes through one sender and
+    /// can't resume, so the bound grows with the backup.
     #[must_use]
     pub fn bound(&self, copy_bytes: u64) -> u64 {
         let share = u128::from(copy_bytes) * u128::from(self.max_wal_percent) / 100;
         let share = u64::try_from(share).unwrap_or(u64::MAX);
-        share.max(self.always_wal_bytes).min(self.max_wal_bytes)
+        share.max(self.always_wal_bytes).min(self.max_wal_bytes.max(copy_bytes / 10))
     }
 }
 

@@ -66,6 +66,12 @@ fn choose_along(
     })
 }
 
+#[test]
+fn the_wal_that_a_backup_may_need_grows_with_a_large_database() {
+    let bound = |gibibytes: u64| CostLimits::default().bound(gibibytes << 30) >> 30;
+    assert_eq!([1, 20, 50, 100, 5_000].map(bound), [1, 6, 10, 10, 500]);
+}
+
 #[track_caller]
 fn refused(source: Source) -> String {
     match source {
