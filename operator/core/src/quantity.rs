@@ -96,7 +96,7 @@ fn parse_unit(unit: &str) -> Option<(u128, u128)> {
 /// # Errors
 /// [`QuantityError::Duration`], also for months and years, whose lengths vary.
 pub fn parse_duration(text: &str) -> Result<SignedDuration, QuantityError> {
-    let with_units = || text.parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok();
+    let with_units = || text.to_lowercase().parse::<Span>().ok()?.to_duration(SpanRelativeTo::days_are_24_hours()).ok();
     let duration = text.parse().ok().map(SignedDuration::from_secs).or_else(with_units);
     duration.filter(|duration| !duration.is_negative()).ok_or_else(|| QuantityError::Duration(shorten(text)))
 }

@@ -2,7 +2,7 @@
 
 use jiff::{
     RoundMode, Span, Timestamp, TimestampRound, Unit, Zoned,
-    civil::{DateTime, Time},
+    civil::{Date, DateTime, Time},
     fmt::strtime,
     tz::{AmbiguousOffset, TimeZone},
 };
@@ -66,16 +66,41 @@ pub(crate) fn parse_target(text: &str, now: &Zoned) -> Result<Timestamp> {
 pub(crate) fn parse_moment(flag: &str, others: &str, text: &str, now: &Zoned) -> Result<Timestamp> {
     let wrong = |why: &str| Error::WrongCall(format!("{flag} {text:?} {why}"));
     let text = text.trim();
-    let ago = || now.checked_add(text.parse::<Span>().ok().filter(|_| text.ends_with(" ago"))?).ok();
+    let lower = text.to_lowercase();
+    let ago = || now.checked_add(lower.parse::<Span>().ok().filter(|_| lower.ends_with(" ago"))?).ok();
     let target =
         match text.parse::<Timestamp>().ok().or_else(|| Timestamp::from_second(ago()?.timestamp().as_second()).ok()) {
             Some(target) => target,
-            None => parse_clock(text, others, now).map_err(|why| wrong(&why))?,
+            None => parse_clock(&add_minutes(&reorder_date(text).unwrap_or_else(|| text.to_owned())), others, now)
+                .map_err(|why| wrong(&why))?,
         };
     if target > now.timestamp() {
         Err(wrong(&format!("is in the future: {}.", in_full(target, now))))
     } else {
         Ok(target)
+    }
+}
+
+/// Turns the output of `date`, such as `Tue Jan 5 20:43:27 UTC 2027`, into `2027-01-05 20:43:27 UTC`. The order of its words depends
+/// on the locale.
+fn reorder_date(text: &str) -> Option<String> {
+    let mut words = Vec::from_iter(text.split([' ', ',']).filter(|word| !word.is_empty()));
+    let mut take = |fits: &dyn Fn(&str) -> bool| Some(words.remove(words.iter().position(|word| fits(word))?));
+    let is_number = |word: &str| word.bytes().all(|byte| byte.is_ascii_digit());
+    let weekday = take(&|word| strtime::parse("%a", word).is_ok())?;
+    let month = take(&|word| strtime::parse("%b", word).is_ok())?;
+    let year = take(&|word| word.len() == 4 && is_number(word))?;
+    let date = Date::strptime("%a %b %Y %d", format!("{weekday} {month} {year} {}", take(&is_number)?)).ok()?;
+    Some(format!("{date} {}", words.join(" ")))
+}
+
+/// Turns `8am` into `8:00am`.
+fn add_minutes(text: &str) -> String {
+    let is_half = |at: &usize| split_half_of_day(text[*at..].trim_start()).0.len() == 2;
+    let ends = text.char_indices().filter(|(_, letter)| letter.is_ascii_digit()).map(|(at, _)| at + 1);
+    match ends.filter(|_| !text.contains(':')).find(is_half) {
+        Some(at) => format!("{}:00{}", &text[..at], &text[at..]),
+        None => text.to_owned(),
     }
 }
 
@@ -127,7 +152,7 @@ fn parse_fixed_zone(text: &str) -> Option<TimeZone> {
 
 fn parse_local(text: &str, now: &Zoned) -> Option<DateTime> {
     let of_day = |text: &str| CLOCKS.into_iter().find_map(|format| Time::strptime(format, text).ok());
-    match text.split_once(' ') {
+    match text.to_lowercase().split_once(' ') {
         Some(("today", time)) => return Some(now.date().to_datetime(of_day(time)?)),
         Some(("yesterday", time)) => return Some(now.date().yesterday().ok()?.to_datetime(of_day(time)?)),
         _ => {}
@@ -174,6 +199,13 @@ mod tests {
             ("2026-12-23 03:23:10.5 -0500 EST", "2026-12-23T08:23:10.5Z"),
             ("5 minutes ago", "2026-12-23T09:35:00Z"),
             ("yesterday 09:30", "2026-12-22T08:30:00Z"),
+            ("Yesterday 23:00", "2026-12-22T22:00:00Z"),
+            ("2 Hours ago", "2026-12-23T07:40:00Z"),
+            ("8am", "2026-12-23T07:00:00Z"),
+            ("yesterday 8 PM UTC", "2026-12-22T20:00:00Z"),
+            ("Wed Dec  2 09:30:15 UTC 2026", "2026-12-02T09:30:15Z"),
+            ("Wed 02 Dec 2026 09:30:15 PM CET", "2026-12-02T20:30:15Z"),
+            ("Wed, 02 Dec 2026 09:30:15 +0100", "2026-12-02T08:30:15Z"),
         ] {
             assert_eq!(parse(text, "2026-12-23T10:40"), expected);
         }
@@ -191,6 +223,7 @@ mod tests {
             ("2026-12-22", "is not a time"),
             ("26-12-22 03:23", "is not a time"),
             ("5 minutes", "is not a time"),
+            ("Mon Dec  2 09:30:15 UTC 2026", "is not a time"),
             ("10:21 IST", "has the zone IST"),
             ("15:21 am", "is not a time"),
             ("10:21 AMT", "has the zone AMT"),

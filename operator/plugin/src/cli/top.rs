@@ -23,7 +23,10 @@ pub(crate) struct Top {
 
 fn parse_period(text: &str) -> Result<Duration, &'static str> {
     let is_kept = |period: &Duration| (Duration::from_mins(1)..=Duration::from_hours(24)).contains(period);
-    parse_duration(text).ok().filter(is_kept).ok_or("write a duration from 1m to 24h, such as 30m or 2h")
+    parse_duration(text.trim_end_matches(" ago"))
+        .ok()
+        .filter(is_kept)
+        .ok_or("write a duration from 1m to 24h, such as 30m or 2h")
 }
 
 #[cfg(test)]
@@ -40,6 +43,8 @@ mod tests {
             assert_eq!(Cli::try_parse_from(["pgherd", "--timeout", text]).unwrap().timeout, expected, "{text}");
             assert_eq!(parse_period(text).ok(), expected, "{text}");
         }
+        assert_eq!(["2H", "2 hours ago", "2 Hours"].map(parse_period), [Ok(Duration::from_hours(2)); 3]);
+        assert_eq!(parse_period("1 day"), Ok(Duration::from_hours(24)));
         assert!(["59", "25h", "2d", "-1h", "soon"].iter().all(|text| parse_period(text).is_err()));
     }
 }
