@@ -42,7 +42,8 @@ pub async fn run() -> i32 {
     let outcome = tokio::select! {
         // The handlers are installed before the work begins.
         biased;
-        Ok(error) = await_signal() => Err(error),
+        // A verb that only computes would never see a signal, and it leaves nothing to take back.
+        Ok(error) = await_signal(), if !matches!(cli.verb, Some(Verb::Convert(_))) => Err(error),
         outcome = dispatch(&cli, &mut session) => outcome,
     };
     let error = match outcome {

@@ -16,7 +16,7 @@ mod validation;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use self::source::{Kind, Note, Source};
+use self::source::{Field, Kind, Note, Source};
 pub(super) use self::{passwords::PasswordCopy, source::Verdict};
 use super::files::{list_files, parse_objects, read_text};
 use crate::{
@@ -31,6 +31,8 @@ const HEADINGS: [(Verdict, &str); 3] = [
     (Verdict::Differs, "These things will be different:"),
     (Verdict::NeedsYou, "These things need you:"),
 ];
+
+const MAX_ENTRIES: usize = 1_000;
 
 /// The API groups of other operators, whose manifests the user has to translate.
 const OTHER_OPERATORS: [(&str, &str); 2] =
@@ -65,7 +67,7 @@ pub(crate) fn run(cli: &Cli, call: &Convert) -> Result<i32> {
             let name = file.display();
             let text = read_text(&file).map_err(|error| Error::Io(format!("read {name}"), error))?;
             documents.extend(
-                parse_objects(&text).map_err(|why| Error::WrongCall(format!("{name} is not valid YAML: {why}")))?,
+                parse_objects(&text).map_err(|why| Error::WrongCall(format!("{name} can't be read as YAML: {why}")))?,
             );
         }
     }
@@ -116,6 +118,15 @@ pub(super) fn print_objects(objects: &[Value]) -> Result<()> {
     Ok(())
 }
 
+/// The path of a list whose translation and validation would take minutes.
+fn find_long_list(field: &Field<'_>) -> Option<String> {
+    let items = field.items();
+    if items.len() > MAX_ENTRIES {
+        return Some(field.path.clone());
+    }
+    items.iter().chain(field.entries().iter().map(|(_, entry)| entry)).find_map(find_long_list)
+}
+
 /// Objects without a namespace get `namespace`.
 pub(super) fn convert(
     documents: Vec<Value>,
@@ -124,6 +135,14 @@ pub(super) fn convert(
     start: Start,
 ) -> Result<Conversion> {
     let sources: Vec<Source> = documents.into_iter().map(|document| Source::new(document, namespace)).collect();
+    for source in sources.iter().filter(|source| source.kind != Kind::Unrelated) {
+        if let Some(path) = find_long_list(&source.spec()) {
+            let name = source.document.name();
+            return Err(Error::WrongCall(format!(
+                "{path} of {name} has more than {MAX_ENTRIES} entries, and no list of pgherd takes so many. Shorten it."
+            )));
+        }
+    }
     let mut conversion = Conversion::default();
     for old in sources.iter().filter(|source| source.kind == Kind::Cluster) {
         let (objects, copies) = cluster::convert(old, &sources, suffix, start);

@@ -16,6 +16,8 @@ use crate::{
 
 /// In a folder, only files with these extensions count.
 const EXTENSIONS: [&str; 3] = ["json", "yaml", "yml"];
+/// A YAML file may have so many keys and values.
+const MAX_NODES: usize = 5_000_000;
 
 /// The files that one value of `-f` stands for.
 pub(super) fn list_files(given: &Path, is_recursive: bool) -> Result<Vec<PathBuf>> {
@@ -60,8 +62,23 @@ pub(super) fn read_text(path: &Path) -> io::Result<String> {
 /// The objects of YAML documents, or of JSON values that follow each other. Lists are unpacked.
 pub(super) fn parse_objects(text: &str) -> std::result::Result<Vec<Value>, String> {
     let as_json: serde_json::Result<Vec<Value>> = serde_json::Deserializer::from_str(text).into_iter().collect();
-    let documents = as_json.or_else(|_| serde_saphyr::from_multiple(text)).map_err(|error| error.to_string())?;
-    Ok(documents.into_iter().flat_map(unpack).collect())
+    Ok(as_json.or_else(|_| parse_yaml(text))?.into_iter().flat_map(unpack).collect())
+}
+
+/// The library's own budget is too small for the manifests of a whole Kubernetes. What aliases may expand to stays limited.
+fn parse_yaml(text: &str) -> std::result::Result<Vec<Value>, String> {
+    let budget = serde_saphyr::budget! {
+        max_documents: MAX_NODES,
+        max_nodes: MAX_NODES,
+        max_events: 4 * MAX_NODES,
+        max_merge_keys: MAX_NODES,
+        enforce_alias_anchor_ratio: false,
+    };
+    let options = serde_saphyr::options! { budget: budget };
+    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| match error.without_snippet() {
+        serde_saphyr::Error::Budget { .. } => format!("it is too large or too deeply nested, so split it: {error}"),
+        _ => error.to_string(),
+    })
 }
 
 fn unpack(document: Value) -> Vec<Value> {
@@ -75,6 +92,14 @@ fn unpack(document: Value) -> Vec<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_documents_and_aliases_are_read_but_aliases_that_multiply_are_refused() {
+        assert_eq!(parse_objects(&"---\nkind: A\n".repeat(2_000)).unwrap().len(), 2_000);
+        assert_eq!(parse_objects(&format!("a: &a x\nb: [{}]", "*a, ".repeat(500))).unwrap()[0].items("b").len(), 500);
+        let level = |number: u32| format!("a{}: &a{0} [{}]\n", number + 1, format!("*a{number}, ").repeat(9));
+        assert!(parse_objects(&format!("a0: &a0 x\n{}", (0..9).map(level).collect::<String>())).is_err());
+    }
 
     #[test]
     fn a_folder_stands_for_its_manifests_in_any_encoding() {

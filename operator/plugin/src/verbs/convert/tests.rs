@@ -79,6 +79,18 @@ fn a_field_that_is_not_translated_is_named_without_its_value() {
 }
 
 #[test]
+fn a_list_that_is_far_too_long_is_refused_by_its_name() {
+    let mut documents = parse_objects(SAMPLES[0]).unwrap();
+    set(
+        &mut documents[0],
+        "spec.managed.roles",
+        Value::from_iter((0..20_000).map(|n| json!({"name": format!("r{n}")}))),
+    );
+    let refusal = convert(documents, None, "pg", Start::Empty).unwrap_err().to_string();
+    assert!(refusal.starts_with("spec.managed.roles of ") && refusal.contains("more than 1000 entries"), "{refusal}");
+}
+
+#[test]
 fn a_cluster_that_follows_the_old_one_does_not_repeat_its_bootstrap() {
     for sample in SAMPLES {
         let conversion = convert(parse_objects(sample).unwrap(), None, "pg", Start::Follow).unwrap();
