@@ -67,8 +67,8 @@ resources:
     cpu: 20m
     memory: 64Mi
   limits:
-    # Enough for a thousand clusters: each takes 0.3 MiB.
-    memory: 512Mi
+    # Enough for two thousand clusters: the operator takes 40 MiB, and 0.4 MiB for each cluster.
+    memory: 1Gi
 
 # tracing's filter, such as info or info,pgherd=debug.
 logLevel: info

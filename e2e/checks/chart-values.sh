@@ -46,7 +46,7 @@ while read -r values; do
   [ "$(render_operator "$values")" = "$DEFAULT" ] || fail "the values \"$values\" must render as the defaults do"
 done < <(awk -F: '/^[a-zA-Z]+:/ {key = $1; if (key != "resources") print key ":"}
   /^  [a-zA-Z]+:/ && key != "resources" && $2 != " true" {print key ": {" $1 ": }"}' charts/pgherd/values.yaml)
-[[ $(render_operator 'resources: {limits: }') != *'memory: 512Mi'* ]] || fail "an empty resources.limits must remove the limit"
+[[ $(render_operator 'resources: {limits: }') != *'memory: 1Gi'* ]] || fail "an empty resources.limits must remove the limit"
 [[ $(render_operator 'resources:') != *'memory: 64Mi'* ]] || fail "an empty resources must remove the requests too"
 [ "$(render_operator 'rbac: {create: }')" = "$(render_operator 'rbac: {create: false}')" ] || fail "an empty switch must be off"
 [ "$(grep -cE '^ +(liveness|readiness)Probe:$' <<<"$DEFAULT")" = "$(grep -cE '^ +timeoutSeconds: ([5-9]|[0-9]{2})$' <<<"$DEFAULT")" ] ||
