@@ -80,7 +80,9 @@ impl<'a> Statement<'a> {
             let is_wasted = is_mostly_dead || table.pages >= 4 * (table.rows_returned() + table.lookups);
             let is_costly = table.pages >= 20 * (table.scans + table.lookups).min(self.calls);
             let explains_time = table.pages >= LEAST_PAGES_PER_MS * self.busy_ms && table.pages * 2 >= all_pages;
-            table.has_many_dead_rows() && is_wasted && is_costly && explains_time
+            // One bulk change also touches many pages, and it is no reason for thousands of quick calls.
+            let is_its_own = (table.scans + table.lookups) * 10 >= self.calls;
+            table.has_many_dead_rows() && is_wasted && is_costly && explains_time && is_its_own
         };
         let table = self.tables.iter().copied().find(|table| wades(table))?;
         let mut holders = self.record.summary.holders.iter();

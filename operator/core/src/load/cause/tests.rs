@@ -109,6 +109,11 @@ fn a_table_that_another_statement_reads_whole_is_not_blamed() {
 }
 
 #[test]
+fn the_pages_of_one_bulk_change_are_not_taken_for_those_of_many_calls() {
+    assert_eq!(name(&with(&[(2, Cpu, SEARCH)], &[scan, bloat, |it| it.tables[0].scans = 1])), "none");
+}
+
+#[test]
 fn a_holder_is_blamed_only_for_rows_that_it_can_keep() {
     let changes: [fn(&mut Summary); 3] = [
         |it| it.holders[0].since = jiff::Timestamp::from_second(6).unwrap(),
