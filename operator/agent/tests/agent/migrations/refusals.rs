@@ -29,7 +29,13 @@ async fn all_obstacles_are_named_at_once_before_the_source_changes() {
     let mut request = request(&own, &source, MigrationGoal::Source);
     refuse(&own, request.clone(), &parts).await;
     request.source.uri = request.source.uri.replace("pgherd_migration", "master");
-    parts.extend(["GRANT pg_monitor TO master;", "GRANT pg_signal_backend TO master;"]);
+    // From PostgreSQL 16 on, this login can't grant the roles itself, so the advice must not say that it could.
+    parts.extend(match pgherd_test_kit::postgres::major_version() {
+        ..16 => ["GRANT pg_monitor TO master;", "GRANT pg_signal_backend TO master;"],
+        16.. => {
+            ["GRANT pg_monitor TO master (permission denied", "GRANT pg_signal_backend TO master (permission denied"]
+        }
+    });
     refuse(&own, request, &parts).await;
     assert_eq!((source.instance.psql("app", INSTALLED).await, own.limit().await), (String::new(), "-1".into()));
     tokio::join!(source.instance.terminate(), own.instance.terminate());

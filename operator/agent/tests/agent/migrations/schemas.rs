@@ -49,7 +49,7 @@ async fn move_twice(source: &Server, own: &Server, database: &str, write: &str) 
     let mut objects = comparison::list_objects(own).await;
     // The differences have named that database beforehand.
     objects.retain(|name| name != "postgres" || !named.contains("databases stay behind"));
-    assert_eq!(objects, [""; 0]);
+    assert_eq!(objects, [""; 0], "{named}");
     reach(own, source, MigrationGoal::Apart, MigrationPhase::Completed).await;
     named
 }

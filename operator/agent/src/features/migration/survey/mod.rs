@@ -90,7 +90,8 @@ async fn survey_clients(
 
 /// The findings that need a look at all tables, or into all databases.
 async fn survey_schemas(pair: Pair<'_>, memory: &mut Option<Remembered<Findings>>) -> Result<Findings, MigrationError> {
-    let question = format!("{} {}", pair.we_lead, pair.plan.name_question());
+    // A database that stays behind is an obstacle only until the user names those that move.
+    let question = format!("{} {:?} {}", pair.we_lead, pair.plan.request.databases, pair.plan.name_question());
     if let Some(known) = memory.as_ref().and_then(|known| known.recall(&question)) {
         return Ok(known.clone());
     }
