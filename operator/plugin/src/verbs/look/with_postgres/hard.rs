@@ -33,7 +33,7 @@ async fn list_faults(way: Way, site: &Site, look: &Postgres, case: &Case, before
     let live = |name: &str| site.live.client(name);
     case.run_later(&live).await.unwrap();
     if way == Way::Undo {
-        site.forget_the_past();
+        site.skip_the_past();
         case.drop_database(&live).await.unwrap();
     }
     let mut outcome = bring_back(way, site, look, case).await;

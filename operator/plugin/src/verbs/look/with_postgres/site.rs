@@ -103,7 +103,7 @@ impl Dump {
 pub(super) struct Site {
     pub live: Postgres,
     /// Where the WAL stood when the backup was made.
-    start: Lsn,
+    start: Cell<Lsn>,
     /// The lists begin at this time.
     since: Cell<Timestamp>,
     dir: TempDir,
@@ -126,11 +126,17 @@ impl Site {
         run(Command::new("cp").arg("-a").arg(&live.data).arg(dir.path().join("backup")));
         Postgres::start(&mut live, SETTINGS);
         let start = live.sql("SELECT redo_lsn FROM pg_control_checkpoint()").parse().unwrap();
-        Self { live, start, since: Cell::new(Timestamp::UNIX_EPOCH), dir }
+        Self { live, start: Cell::new(start), since: Cell::new(Timestamp::UNIX_EPOCH), dir }
     }
 
     pub(super) fn forget_the_past(&self) {
         self.since.set(Timestamp::now());
+    }
+
+    /// Later searches don't read the WAL that exists now, which takes long without the optimiser.
+    pub(super) fn skip_the_past(&self) {
+        let end: Lsn = self.live.sql("SELECT pg_switch_wal() FROM pg_create_restore_point('test')").parse().unwrap();
+        self.start.set(Lsn(end.0.next_multiple_of(SEGMENT_BYTES)));
     }
 
     /// The list without the small transactions around an accident.
@@ -148,7 +154,7 @@ impl Site {
         let [include, include_until] = [id.map(|id| id.first), id.and_then(|id| id.last)]
             .map(|id| id.map(|id| id.position.to_string().parse().unwrap()));
         let wanted = Wanted {
-            reachable_from: self.start,
+            reachable_from: self.start.get(),
             since: self.since.get(),
             min_rows,
             include,
@@ -157,7 +163,7 @@ impl Site {
             with_neighbours,
         };
         let mut search = LossSearch::new(VersionLayout::of(major_version()).unwrap(), wanted);
-        for number in self.start.0 / SEGMENT_BYTES..end.0.div_ceil(SEGMENT_BYTES) {
+        for number in self.start.get().0 / SEGMENT_BYTES..end.0.div_ceil(SEGMENT_BYTES) {
             let segment = fs::read(self.live.data.join(format!("pg_wal/00000001{number:016X}"))).unwrap();
             search = search.read(&segment, Lsn(number * SEGMENT_BYTES)..Lsn((number + 1) * SEGMENT_BYTES));
         }
