@@ -289,6 +289,8 @@ pub(crate) mod tests {
         assert_eq!(look(&fake, 100_003).await.1.unwrap().backups, 2);
         // The end is confirmed by one listing that proves the next segment absent, and by one that looks for later timelines.
         let (of_wal, of_backups, of_the_end) = (100, 3, 2);
-        assert_eq!(fake.listings(), of_wal + of_backups + of_the_end);
+        // A long archive is cut into ranges by the names of its folders, and the ranges overlap a little.
+        let (of_folders, of_overlaps) = (2, 2);
+        assert_eq!(fake.listings(), of_wal + of_backups + of_the_end + of_folders + of_overlaps);
     }
 }

@@ -3,6 +3,8 @@
 //!
 //! It knows nothing of what others have done since. So an object that it lacks may exist, and one that it has may be gone.
 
+mod whole;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::try_join_all;
@@ -19,7 +21,7 @@ use super::{
 };
 use crate::{
     layout::{ObjectKind, is_mirrored},
-    store::{Listing, ObjectStore, StoreError},
+    store::{Listing, ObjectStore, StoreError, StoredObject},
 };
 
 /// So many timelines after the last listed one are asked for by their keys. One more listing looks for any higher one.
@@ -49,11 +51,25 @@ fn find_subfolder(position: Position) -> Position {
 }
 
 impl WalListing {
-    /// Lists all WAL, with one request for every 1,000 objects.
-    pub(crate) async fn observe(store: &ObjectStore, location: &ClusterLocation) -> Result<Self, StoreError> {
-        let mut listing = Self::empty(location);
-        listing.list_from(store, 0).await?;
-        Ok(listing)
+    /// Adds what another listing of the same archive has found.
+    fn absorb(&mut self, other: Self) {
+        self.plain.extend(other.plain);
+        self.sealed.extend(other.sealed);
+        self.cold.extend(other.cold);
+        for (subfolder, size) in other.largest {
+            let largest = self.largest.entry(subfolder).or_default();
+            *largest = size.max(*largest);
+        }
+        self.others.extend(other.others);
+        self.last_key = self.last_key.take().max(other.last_key);
+    }
+
+    fn note_page(&mut self, page: &[StoredObject]) {
+        for object in page {
+            if let Some(position) = self.note(&object.key, object.size).filter(|_| object.is_cold) {
+                self.cold.insert(position..position + 1);
+            }
+        }
     }
 
     fn empty(location: &ClusterLocation) -> Self {
@@ -80,12 +96,8 @@ impl WalListing {
         let listing = Listing { prefix: &prefix, after, ..Listing::default() };
         loop {
             let (page, next) = store.list_objects_page(listing, token).await?;
-            for object in page {
-                newest = newest.max(object.modified);
-                if let Some(position) = self.note(&object.key, object.size).filter(|_| object.is_cold) {
-                    self.cold.insert(position..position + 1);
-                }
-            }
+            newest = newest.max(page.iter().filter_map(|object| object.modified).max());
+            self.note_page(&page);
             if next.is_none() {
                 return Ok(newest);
             }
