@@ -16,6 +16,9 @@ pub type ImageMap = BTreeMap<u32, String>;
 /// The same as `poolerImage` of the chart.
 const POOLER_IMAGE: &str = "ghcr.io/cloudnative-pg/pgbouncer:1.26.1";
 
+/// A round mostly waits for the API server, so these are more than there are processors.
+pub const ROUNDS_AT_ONCE: u16 = 64;
+
 /// Flags of `pgherd operator`.
 #[derive(Clone, Debug, Args)]
 pub struct OperatorArgs {
@@ -40,6 +43,9 @@ pub struct OperatorArgs {
     /// Leave user and groups of pods to the cluster, as OpenShift wants it.
     #[arg(long)]
     pub assigned_ids: bool,
+    /// How many rounds run at the same time in each lane. A benchmark lowers it, to let a small fleet stand for a large one.
+    #[arg(long, hide = true, default_value_t = ROUNDS_AT_ONCE, value_parser = clap::value_parser!(u16).range(1..))]
+    pub rounds_at_once: u16,
 }
 
 /// Everything that can be set.
@@ -59,6 +65,8 @@ pub struct Settings {
     pub leader_lease: String,
     /// Users and groups of pods are left to the cluster.
     pub assigned_ids: bool,
+    /// How many rounds run at the same time in each lane.
+    pub rounds_at_once: u16,
     /// The domain of the cluster's names, such as `cluster.local`.
     pub cluster_domain: String,
     /// The operator's own pod; `pgherd` outside of one.
@@ -103,6 +111,7 @@ impl Settings {
             listen: args.listen,
             leader_lease: args.leader_lease,
             assigned_ids: args.assigned_ids,
+            rounds_at_once: args.rounds_at_once,
             cluster_domain: find_cluster_domain(&std::fs::read_to_string(RESOLV_CONF).unwrap_or_default()),
             pod_name: env::var("POD_NAME").unwrap_or_else(|_| "pgherd".to_owned()),
             pod_namespace: env::var("POD_NAMESPACE").unwrap_or_else(|_| "default".to_owned()),

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     clusters::{wait_at_rest, wait_recovered},
     error::{Error, Result, until},
-    fleet::{Cluster, Fleet},
+    fleet::{Cluster, Fleet, INSTANCES},
     report::Report,
     stand_in::database::{Database, Loss},
 };
@@ -51,7 +51,26 @@ pub(crate) async fn lose_all(victims: &[Arc<Cluster>], loss: Loss, apart: Durati
     .await
 }
 
+/// The zone stays away until all its primaries are replaced.
+pub(crate) async fn lose_zone(clusters: &[Arc<Cluster>]) -> Result<Vec<Reaction>> {
+    for (index, cluster) in clusters.iter().enumerate().filter(|(index, _)| index % INSTANCES != 0) {
+        cluster.change(|database| database.silence_replica(index % INSTANCES - 1));
+    }
+    let reactions =
+        try_join_all(clusters.iter().step_by(INSTANCES).map(|cluster| replace(cluster, Loss::Silent))).await?;
+    clusters.iter().for_each(|cluster| cluster.change(Database::bring_back));
+    try_join_all(clusters.iter().map(|cluster| wait_recovered(cluster))).await?;
+    Ok(reactions)
+}
+
 async fn lose(cluster: &Cluster, loss: Loss) -> Result<Reaction> {
+    let reaction = replace(cluster, loss).await?;
+    cluster.change(Database::bring_back);
+    wait_recovered(cluster).await.map(|()| reaction)
+}
+
+/// Takes the primary away, and waits until there is another one.
+async fn replace(cluster: &Cluster, loss: Loss) -> Result<Reaction> {
     let find_primary = || cluster.database.borrow().primary().map(|primary| primary.status.pod.clone());
     let what = format!("a primary of {}", cluster.name);
     until(&what, async || Ok(find_primary())).await?;
@@ -67,8 +86,6 @@ async fn lose(cluster: &Cluster, loss: Loss) -> Result<Reaction> {
     })
     .await?;
     let sealed_at = cluster.seen().tally.sealed_at.ok_or_else(|| Error::Missing(format!("the seal before {what}")))?;
-    cluster.change(Database::bring_back);
-    wait_recovered(cluster).await?;
     Ok(Reaction { sealed: sealed_at - lost_at, replaced: replaced_at - lost_at })
 }
 

@@ -56,6 +56,9 @@ struct Args {
     /// Primaries that are lost in each way. Without it: one for each cluster, from 3 to 100.
     #[arg(long)]
     losses: Option<usize>,
+    /// The operator's rounds in each lane. With an eighth of them, an eighth of the clusters fill the lanes as a whole fleet does.
+    #[arg(long)]
+    rounds_at_once: Option<u16>,
     /// What a slow API server adds to each answer.
     #[arg(long, default_value_t = 500)]
     slow_ms: u64,

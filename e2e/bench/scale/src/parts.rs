@@ -13,7 +13,7 @@ use crate::{
     clusters::{create_all, mend, spoil, wait_at_rest},
     error::Result,
     fleet::{Cluster, Fleet, Seen, Tally},
-    losses::{lose_all, lose_in_turn, report_reactions},
+    losses::{lose_all, lose_in_turn, lose_zone, report_reactions},
     meter::{observe_processors, observe_requests, report_memory},
     operator::{Operator, Route},
     report::Report,
@@ -37,6 +37,8 @@ pub(crate) enum Part {
     Silent,
     /// 50 primaries, or half of all, fall silent at once
     Many,
+    /// one pod of each cluster falls silent, and every third of them is a primary
+    Zone,
     /// the leader is stopped, and its successor killed
     Leader,
     /// the leader is killed, and three primaries fall silent at the same moment
@@ -89,6 +91,7 @@ impl<'a> Bench<'a> {
             Part::Released => self.lose(&fleet.clusters, losses, Loss::Released).await,
             Part::Silent => self.lose(&fleet.clusters, losses, Loss::Silent).await,
             Part::Many => self.lose_many().await,
+            Part::Zone => lose_zone(&fleet.clusters).await.map(|reactions| report_reactions(self.report, &reactions)),
             Part::Leader => self.change_leaders().await,
             Part::Together => self.lose_with_leader().await,
             Part::Unreadable => self.spoil_one().await,

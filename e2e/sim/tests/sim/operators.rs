@@ -179,6 +179,7 @@ fn settings(name: &str) -> Settings {
         assigned_ids: false,
         cluster_domain: "cluster.local".to_owned(),
         leader_lease: "pgherd-operator".to_owned(),
+        rounds_at_once: pgherd_controllers::settings::ROUNDS_AT_ONCE,
         pod_name: name.to_owned(),
         pod_namespace: "pgherd-system".to_owned(),
     }

@@ -101,7 +101,7 @@ pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
         drop(signal);
     });
     let controller = context.stores.cluster_feed.control();
-    let (clusters, queue) = (controller.store(), RoundQueue::new());
+    let (clusters, queue) = (controller.store(), RoundQueue::new(context.settings.rounds_at_once.into()));
     let shared =
         Arc::new(Shared { context: Arc::clone(&context), memories: Memories::default(), clusters, queue, wake });
     let rounds = controller
@@ -162,14 +162,18 @@ async fn reconcile_measured(
     watched: Arc<Watched<PostgresCluster>>,
     shared: Arc<Shared>,
 ) -> Result<Action, ReconcileError> {
-    let (context, own) = (&shared.context, ObjectRef::from_obj(&*watched));
+    let context = &shared.context;
     let shown = context.stores.changes.subscribe(watched.namespace().unwrap_or_default(), watched.name_any());
     let may_need_failover = || {
         let renewal = shown.borrow().renewal.clone();
         let now = context.clock.now().wall;
         renewal.is_some_and(|renewal| is_urgent(&renewal.stored.view.register, renewal.stored.renewed_at(), now))
     };
-    let _permit = shared.queue.enter(may_need_failover).await;
+    shared.queue.run(may_need_failover, Box::pin(run_in_turn(ObjectRef::from_obj(&*watched), &shared))).await
+}
+
+async fn run_in_turn(own: ClusterRef, shared: &Shared) -> Result<Action, ReconcileError> {
+    let context = &shared.context;
     // The object may have changed while its round waited.
     let Some(watched) = shared.clusters.get(&own) else { return Ok(Action::await_change()) };
     let Some((cluster, unread)) = read_cluster(&watched) else {

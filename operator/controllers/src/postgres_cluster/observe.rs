@@ -50,9 +50,9 @@ use self::{
     places::Places,
     pooler::{ObservedPooler, list_pooler_addresses, observe_poolers},
     storage_class::{MissingClass, find_missing_class},
-    volumes::{find_volume_change, list_growing, list_volumes},
+    volumes::{find_volume_change, list_capacities, list_growing, list_volumes},
 };
-use super::{build::stateful_set::claims::gives_wanted_volumes, validate::ValidatedCluster};
+use super::{build::stateful_set::claims::gives_wanted_volumes, queue::make_way_if_silent, validate::ValidatedCluster};
 use crate::{
     context::Context,
     kubernetes::{
@@ -366,7 +366,7 @@ async fn read_register(
 async fn ask_all(client: &AgentClient, cluster: &ValidatedCluster, pods: &[ObservedPod]) -> Vec<Answer> {
     let began = Instant::now();
     let ask = async |pod: &ObservedPod| ask(client, pod.address(cluster), &pod.uid).await;
-    let answers = join_all(pods.iter().map(&ask)).await;
+    let answers = make_way_if_silent(join_all(pods.iter().map(&ask))).await;
     if began.elapsed() < STALE_AFTER || answers.iter().all(Result::is_ok) {
         return answers;
     }

@@ -1,49 +1,64 @@
 //! Limits how many rounds run at the same time, and lets a cluster whose Lease is late go first.
 //!
 //! A new leader has a round to run for every cluster, which takes seconds if there are hundreds. A primary that was lost together
-//! with the old leader must not wait for them.
+//! with the old leader must not wait for them. Nor must it wait for rounds that only wait for a silent agent, as hundreds do when a zone
+//! is lost.
 
-use std::{pin::pin, time::Duration};
+use std::{cell::Cell, pin::pin, sync::Arc, time::Duration};
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::cluster::register::Register;
 use tokio::{
-    sync::{Semaphore, SemaphorePermit},
+    sync::{OwnedSemaphorePermit, Semaphore},
     time::{sleep, timeout},
 };
 
-/// Rounds in each of the two lanes. A round that seals waits for seconds, therefore more than there are processors.
-const CONCURRENCY: usize = 64;
-/// A new leader runs only so many ordinary rounds at a time. More would slow the urgent ones down, because the processors are all in use.
-const FIRST_CONCURRENCY: usize = 8;
+/// A new leader runs only one in so many of its ordinary rounds. More would slow the urgent ones down, because the processors are all in use.
+const FIRST_PART: usize = 8;
 /// For so long a leader counts as new.
 const FIRST_TIME: Duration = Duration::from_secs(5);
 /// A primary renews its Lease every two seconds.
 const LATE_AFTER: SignedDuration = SignedDuration::from_secs(3);
 /// A round that waits asks this often whether it has become urgent.
 const ASK_EVERY: Duration = Duration::from_millis(100);
+/// An agent counts as silent after so many of these pauses. Each ends late on a busy operator, just as each step of a request does, so
+/// an operator that is merely slow does not take on more rounds.
+const PAUSES: u32 = 8;
+const PAUSE: Duration = Duration::from_millis(2);
+
+tokio::task_local! {
+    /// The place of the running round, until it gives that back.
+    static PLACE: Cell<Option<OwnedSemaphorePermit>>;
+}
 
 /// The two lanes of all clusters' rounds.
 #[derive(Debug)]
 pub(super) struct RoundQueue {
-    ordinary: Semaphore,
-    urgent: Semaphore,
+    width: usize,
+    ordinary: Arc<Semaphore>,
+    urgent: Arc<Semaphore>,
 }
 
 impl RoundQueue {
-    pub(super) fn new() -> Self {
-        Self { ordinary: Semaphore::new(FIRST_CONCURRENCY), urgent: Semaphore::new(CONCURRENCY) }
+    /// Each lane has room for `width` rounds.
+    pub(super) fn new(width: usize) -> Self {
+        let [ordinary, urgent] = [width.div_ceil(FIRST_PART), width].map(|places| Arc::new(Semaphore::new(places)));
+        Self { width, ordinary, urgent }
     }
 
     /// Opens the ordinary lane fully once the leader is not new any more.
     pub(super) async fn widen_later(&self) {
         sleep(FIRST_TIME).await;
-        self.ordinary.add_permits(CONCURRENCY - FIRST_CONCURRENCY);
+        self.ordinary.add_permits(self.width - self.width.div_ceil(FIRST_PART));
     }
 
-    /// Waits until a round may run, which it may for as long as it keeps the result.
-    pub(super) async fn enter(&self, is_urgent: impl Fn() -> bool) -> Option<SemaphorePermit<'_>> {
-        let mut ordinary = pin!(self.ordinary.acquire());
+    /// Runs the round when it has got a place.
+    pub(super) async fn run<T>(&self, is_urgent: impl Fn() -> bool, round: impl Future<Output = T>) -> T {
+        PLACE.scope(Cell::new(self.enter(is_urgent).await), round).await
+    }
+
+    async fn enter(&self, is_urgent: impl Fn() -> bool) -> Option<OwnedSemaphorePermit> {
+        let mut ordinary = pin!(Arc::clone(&self.ordinary).acquire_owned());
         // An error would mean that a lane was closed, which nothing does.
         while !is_urgent() {
             if let Ok(permit) = timeout(ASK_EVERY, &mut ordinary).await {
@@ -52,10 +67,24 @@ impl RoundQueue {
         }
         tokio::select! {
             biased;
-            permit = self.urgent.acquire() => permit.ok(),
+            permit = Arc::clone(&self.urgent).acquire_owned() => permit.ok(),
             permit = ordinary => permit.ok(),
         }
     }
+}
+
+/// Awaits the answers of agents. If one is silent, the round gives its place back. It does not queue again, because the other answers
+/// would get old meanwhile.
+pub(super) async fn make_way_if_silent<T>(answers: impl Future<Output = T>) -> T {
+    let mut answers = pin!(answers);
+    for _ in 0..PAUSES {
+        if let Ok(answered) = timeout(PAUSE, &mut answers).await {
+            return answered;
+        }
+    }
+    // Outside a round, there is no place to give back.
+    drop(PLACE.try_with(Cell::take));
+    answers.await
 }
 
 /// Whether a cluster may need a failover. This compares the clocks of two machines, so it only orders the rounds, and decides nothing.
@@ -84,13 +113,27 @@ mod tests {
 
     #[tokio::test]
     async fn a_waiting_round_passes_the_others_when_its_cluster_becomes_urgent() {
-        let queue = RoundQueue::new();
-        let _running = join_all((0..FIRST_CONCURRENCY).map(|_| queue.enter(|| false))).await;
+        let queue = RoundQueue::new(FIRST_PART);
+        let _running = queue.enter(|| false).await;
         let is_late = AtomicBool::new(false);
         let (mut earlier, mut later) = (pin!(queue.enter(|| false)), pin!(queue.enter(|| is_late.load(SeqCst))));
         assert!((&mut earlier).now_or_never().is_none() && (&mut later).now_or_never().is_none());
         is_late.store(true, SeqCst);
         assert!(later.await.is_some());
         assert!(earlier.now_or_never().is_none());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_round_that_waits_for_a_silent_agent_lets_the_next_one_begin() {
+        let (queue, second) = (RoundQueue::new(1), Duration::from_secs(1));
+        for (answer_after, seconds) in [(PAUSE, 10), (second, 2)] {
+            let began = tokio::time::Instant::now();
+            let round = async || {
+                make_way_if_silent(sleep(answer_after)).await;
+                sleep(second).await;
+            };
+            join_all((0..10).map(|_| queue.run(|| false, round()))).await;
+            assert_eq!(began.elapsed().as_secs(), seconds);
+        }
     }
 }

@@ -114,6 +114,7 @@ pub(crate) fn context(client: &Client) -> Context {
             assigned_ids: false,
             cluster_domain: "cluster.local".into(),
             leader_lease: "pgherd".into(),
+            rounds_at_once: crate::settings::ROUNDS_AT_ONCE,
             pod_name: "pgherd-0".into(),
             pod_namespace: "pgherd".into(),
         },

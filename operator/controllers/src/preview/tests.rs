@@ -21,6 +21,7 @@ fn preview(spec: &str, more: Value, namespaces: &[&str]) -> Preview {
         pooler_image: "pgbouncer:1".into(),
         listen: None,
         leader_lease: "pgherd".into(),
+        rounds_at_once: crate::settings::ROUNDS_AT_ONCE,
         assigned_ids: true,
         cluster_domain: "cluster.local".into(),
         pod_name: "pgherd-0".into(),

@@ -67,6 +67,13 @@ impl Database {
         }
     }
 
+    /// `place` counts the replicas from zero.
+    pub(crate) fn silence_replica(&mut self, place: usize) {
+        if let Some(replica) = self.instances.values_mut().filter(|instance| !instance.status.is_primary).nth(place) {
+            replica.loss = Some(Loss::Silent);
+        }
+    }
+
     pub(crate) fn bring_back(&mut self) {
         for instance in self.instances.values_mut().filter(|instance| instance.is_silent()) {
             // It must not lead by what it read before it was cut off.
