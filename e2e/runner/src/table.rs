@@ -151,11 +151,11 @@ fn with_servers() -> Vec<Part> {
 fn on_kubernetes() -> Vec<Part> {
     let main = "test(/^alone::failover_required::/) | test(/^together::backup_restore::/) | test(/^together::replica_from_backup::/)";
     let manual = "test(/^together::manual::/)";
-    // The first needs a feature gate of the API server, the second the nodes' folders, and the others a way from the pods to the test.
-    let embedded = "test(/^together::(job_pods::a_container_beside_|platforms::volumes::a_test_restore_|azure::|google::)/)";
+    // The first needs a feature gate of the API server, the next two the nodes' folders and disks, and the others a way from the pods to the test.
+    let embedded = "test(/^together::(job_pods::a_container_beside_|platforms::volumes::a_test_restore_|restore_in_place::a_volume_that_|azure::|google::)/)";
     let others = format!("not ({main} | {manual} | {embedded} | test(/^(gitops|alone::cloudnative_pg|together::version_19)::/) | test(/::on_request_/))");
     let each_version = format!("{main} | test(/^alone::create::/)
-        | test(/^together::(restore_in_place|restore_on_create|incremental|verification|scripts)::/)");
+        | test(/^together::(restore_in_place|restore_on_create|incremental|verification|scripts)::/) - {embedded}");
     let to_19 = "test(/^together::version_19::/) | test(/^together::extensions::a_vector_/)";
     vec![
         command("charts", &[Main, Release], 1, "make chart-check").needs("cluster-up").on(Shared),

@@ -4,7 +4,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::RestoreStatus;
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT, wait_backup},
-    kubectl::{apply, kubectl},
+    kubectl::{apply, kubectl, script},
     postgres::psql,
     store,
     wait::{Polled, until},
@@ -75,6 +75,37 @@ async fn a_running_cluster_is_restored_in_place_and_back() -> Result<()> {
             last == Some(RestoreStatus { backup: last.as_ref().and_then(|last| last.backup.clone()), ..back }),
             || format!("{last:?}"),
         )
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_volume_that_is_too_full_grows_for_the_restore_if_it_may() -> Result<()> {
+    in_namespace("e2e-in-place-room", async |client, namespace| {
+        script("disks.sh", &[]).await?;
+        let manifest = manifests::cluster("c", 1, &manifests::backup_to_store());
+        apply(namespace, &manifest.replace("size: 1Gi", "size: 1Gi, storageClassName: disk-xfs")).await?;
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(1).await?;
+        let sql = async |text: &str| psql(namespace, "c-0", "app", text).await;
+        sql("CREATE TABLE wide WITH (fillfactor = 10) AS SELECT n, repeat('x', 500) FROM generate_series(1, 45000) n")
+            .await?;
+        take_backup(client, namespace, "before", "c").await?;
+        let target = format!(r#""target":{{"time":"{}"}}"#, sql(NOW).await?);
+        sql("DELETE FROM wide WHERE n = 1").await?;
+
+        ask(namespace, &format!(r#"{{"id":"too-full",{target}}}"#)).await?;
+        let refusal = wait_phase(&cluster, "too-full", "Refused").await?.message.unwrap_or_default();
+        claim(refusal.ends_with(r#"--type=merge -p '{"spec":{"storage":{"size":"2Gi"}}}'"#), || refusal.clone())?;
+
+        cluster.patch(serde_json::json!({"spec": {"storage": {"autoGrow": {"maxSize": "9Gi"}}}})).await?;
+        ask(namespace, &format!(r#"{{"id":"grown",{target}}}"#)).await?;
+        wait_phase(&cluster, "grown", "Completed").await?;
+        cluster.wait_ready(1).await?;
+        let size = kubectl(namespace, &["get", "pvc", "data-c-0", "-o=jsonpath={.status.capacity.storage}"]).await?;
+        let rows = sql("SELECT count(*) FROM wide").await?;
+        claim((size.as_str(), rows.as_str()) == ("2Gi", "45000"), || format!("{rows} rows on a volume of {size}"))
     })
     .await
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use pgherd_backup::{
-    recovery_plan::{Present, RecoveryQuestion, prove_recovery},
+    recovery_plan::{Present, ProofError, RecoveryQuestion, prove_recovery},
     store::ObjectStore,
 };
 use pgherd_core::agent_api::{RestoreAnswer, RestoreQuestion};
@@ -37,17 +37,23 @@ async fn check(agent: &Agent, question: &RestoreQuestion) -> Result<RestoreAnswe
         put_back(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
     }
     validate_own(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
+    let room = observe_room(&agent.layout.volume);
     let asked = RecoveryQuestion {
         backup_id: question.backup_id.clone(),
         failed: agent.archive.damaged_backups.list(),
         timeline: question.timeline,
         present: observe_present(agent).await?,
         is_beside_tablespaces: has_tablespaces(&agent.layout).map_err(|error| describe_chain(&error))?,
-        room: observe_room(&agent.layout.volume).map(|room| room.free),
+        room: room.map(|room| room.free),
         search: agent.archive.search.clone(),
         ..RecoveryQuestion::new(question.target.clone(), Timestamp::now())
     };
-    let proven = prove_recovery(&store, &location, &asked).await.map_err(|error| describe_chain(&error))?;
+    let proven = match (prove_recovery(&store, &location, &asked).await, room) {
+        (Err(ProofError::NoRoom(needed)), Some(room)) if question.wants_shortage => {
+            return Ok(RestoreAnswer::LacksRoom { total: room.size.saturating_sub(room.free).saturating_add(needed) });
+        }
+        (proven, _) => proven.map_err(|error| describe_chain(&error))?,
+    };
     Ok(RestoreAnswer::Possible { stop: Some(proven.stop()), backup_id: proven.backup.id, timeline: proven.followed })
 }
 

@@ -97,6 +97,8 @@ pub struct Observed {
     pub volumes: BTreeMap<String, Option<String>>,
     /// The pods with a volume that is being expanded.
     pub growing: BTreeSet<String>,
+    /// The bytes that the data claim of each pod has.
+    pub capacities: BTreeMap<String, u64>,
     pub poolers: BTreeMap<PoolerTarget, ObservedPooler>,
     /// The cluster's Backup objects.
     pub backups: Vec<Arc<Backup>>,
@@ -256,6 +258,7 @@ pub async fn observe(
     let held = register.as_ref().is_some_and(|stored| stored.view.register.holder.is_some());
     let volumes = list_volumes(claims.iter().map(|claim| &**claim));
     let growing = list_growing(claims.iter().map(|claim| &**claim));
+    let capacities = list_capacities(claims.iter().map(|claim| &**claim), &pods);
     let claims = if held { BTreeMap::new() } else { list_claims(context, cluster).await? };
     let backups = context.stores.backups.of_cluster(&cluster.namespace, &cluster.name);
     let draining = context.stores.nodes.draining();
@@ -276,6 +279,7 @@ pub async fn observe(
         claims,
         volumes,
         growing,
+        capacities,
         poolers: observe_poolers(context, cluster),
         backups,
         schedules: context.stores.schedules.of_cluster(&cluster.namespace, &cluster.name),

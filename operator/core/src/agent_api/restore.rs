@@ -20,6 +20,9 @@ pub struct RestoreQuestion {
     /// Always true. Without it, an agent of 0.11.0 never answers [`RestoreAnswer::Searching`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wants_progress: bool,
+    /// Always true. An operator of 0.11.0 does not send it, and can't read [`RestoreAnswer::LacksRoom`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub wants_shortage: bool,
 }
 
 /// The answer.
@@ -44,6 +47,11 @@ pub enum RestoreAnswer {
         /// Where the search found the target. With it, the restore need not search again while the cluster is down.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         stop: Option<RecoveryTarget>,
+    },
+    /// The volume is too small to keep the present data beside the restored data.
+    LacksRoom {
+        /// The bytes that it must be able to hold.
+        total: u64,
     },
     /// Why it can't be done, and what would help.
     Refused(String),

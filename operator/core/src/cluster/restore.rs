@@ -134,6 +134,11 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
             term: None,
         },
         Some(RestoreAnswer::Refused(why)) => return InPlaceStep::Refused { why: why.clone() },
+        Some(RestoreAnswer::LacksRoom { .. }) => {
+            return InPlaceStep::Wait {
+                why: "the volumes grow, to hold both the present and the restored data".to_owned(),
+            };
+        }
         Some(RestoreAnswer::Checking | RestoreAnswer::Searching { .. }) | None => {
             return match choose_pod(input) {
                 Some((pod, _)) => InPlaceStep::Check { pod },

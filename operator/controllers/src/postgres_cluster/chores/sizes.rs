@@ -17,6 +17,7 @@ use crate::{
     postgres_cluster::{
         apply::Applied,
         build::stateful_set::claims::wanted_volumes,
+        decide::changes::find_restore_size,
         observe::Observed,
         problem::ApplyProblem,
         validate::{ValidatedCluster, ValidatedStorage},
@@ -153,10 +154,11 @@ fn find_failed_growth(claim: &PersistentVolumeClaim) -> Option<ApplyProblem> {
 impl Chore for ApplySizes {
     /// Has the claims ask for what the spec says, and reports what stands in the way.
     async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
-        let ChoreInput { context, cluster, observed, now, .. } = input;
+        let ChoreInput { context, cluster, observed, silences, now, .. } = input;
         applied.warnings.extend(cluster.tiny_sizes.iter().map(|why| ApplyProblem::new(Reason::SizeTooSmall, why)));
         for (kind, storage) in wanted_volumes(cluster) {
-            let volumes = Volumes { cluster, kind, storage };
+            let for_restore = find_restore_size(cluster, &silences.changes, now).filter(|_| kind == VolumeKind::Data);
+            let volumes = Volumes { cluster, kind, storage, for_restore };
             let asked = self.0.entry(kind).or_default();
             let (more, stands_in_the_way) = volumes.apply(context, observed, asked, now).await;
             applied.writes += more;
@@ -170,6 +172,8 @@ struct Volumes<'a> {
     cluster: &'a ValidatedCluster,
     kind: VolumeKind,
     storage: &'a ValidatedStorage,
+    /// The size that a restore in place waits for.
+    for_restore: Option<u64>,
 }
 
 impl Volumes<'_> {
@@ -201,7 +205,7 @@ impl Volumes<'_> {
         memory: &mut Asked,
         now: Now,
     ) -> (u32, Option<ApplyProblem>) {
-        let Self { cluster, kind, storage } = self;
+        let Self { cluster, kind, storage, for_restore } = self;
         let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
         let claims = claims.iter().map(|claim| &**claim).filter(|claim| is_of_kind(claim, *kind));
         let claims: Vec<&PersistentVolumeClaim> = claims.collect();
@@ -216,6 +220,7 @@ impl Volumes<'_> {
         let settled: Vec<Settled> = settled.collect();
         let recent = memory.grown.filter(|(_, at_ms)| now.monotonic_ms.saturating_sub(*at_ms) < RECENT_MS);
         let wanted = grow(claims.iter().copied(), settled, storage, recent.map(|(bytes, _)| bytes));
+        let wanted = wanted.max(for_restore.unwrap_or_default());
         let is_growth = wanted > storage.bytes && claims.iter().all(|claim| find_request(claim) < Some(wanted));
         let failed = claims.iter().find_map(|claim| find_failed_growth(claim));
         let SizePlan { ask, larger } = plan_sizes(claims, wanted);

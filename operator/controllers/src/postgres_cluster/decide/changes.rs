@@ -11,6 +11,7 @@ mod place;
 mod plan;
 mod rebuild;
 pub mod restore;
+mod restore_room;
 pub mod rollout;
 mod switchover;
 pub mod turn;
@@ -22,6 +23,7 @@ pub use self::{
     place::Placement,
     plan::{PlannedAction, PlannedChanges},
     rebuild::find_rebuilt_pod,
+    restore_room::{find_restore_size, judge_room},
     rollout::{PodResize, PodRestart},
     switchover::{Answer, Request, SwitchoverStep},
 };

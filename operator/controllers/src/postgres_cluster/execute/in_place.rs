@@ -20,7 +20,7 @@ use crate::{
     kubernetes::agent_client::AgentCallError,
     postgres_cluster::{
         build::stateful_set::containers::{build_etc_copier, build_upgrade_helper},
-        decide::changes::{Answered, ChangesMemory, Check, Question},
+        decide::changes::{Answered, ChangesMemory, Check, Question, judge_room},
         observe::ObservedPod,
     },
     retention_rules::{is_automatic, label_backup_of},
@@ -40,6 +40,8 @@ impl Round<'_> {
             Question::Restore(request) => {
                 let reply = self.agents.check_restore(&address, &request.question).await;
                 let answer = read_reply(pod, reply, RestoreAnswer::Refused);
+                let capacity = self.observed.capacities.get(&pod.name).copied();
+                let answer = answer.map(|answer| judge_room(self.cluster, capacity, answer));
                 memory.restore = match answer.filter(|answer| *answer != RestoreAnswer::Checking) {
                     // It is shown, and asked for again in the next regular round.
                     Some(answer @ RestoreAnswer::Searching { .. }) => Some(Answered {

@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 use pgherd_core::quantity::parse_bytes;
 
+use super::ObservedPod;
 use crate::{
     pod::claims::{ClaimName, VolumeKind, is_of_kind},
     postgres_cluster::{build::stateful_set::claims::wanted_volumes, validate::ValidatedCluster},
@@ -121,6 +122,19 @@ pub(super) fn list_volumes<'a>(
     claims: impl Iterator<Item = &'a PersistentVolumeClaim>,
 ) -> BTreeMap<String, Option<String>> {
     claims.filter(|claim| is_bound(claim)).map(|claim| (claim.name_any(), find_class(claim).cloned())).collect()
+}
+
+/// The bytes that the data claims of these pods have.
+pub(super) fn list_capacities<'a>(
+    claims: impl Iterator<Item = &'a PersistentVolumeClaim>,
+    pods: &[ObservedPod],
+) -> BTreeMap<String, u64> {
+    let of_data = claims.filter(|claim| is_of_kind(claim, VolumeKind::Data)).filter_map(|claim| {
+        let name = ClaimName::of(claim)?.pod;
+        let has = claim.status.as_ref()?.capacity.as_ref()?.get("storage")?;
+        Some((pods.iter().find(|pod| pod.name == name)?.name.clone(), parse_bytes(&has.0).ok()?))
+    });
+    of_data.collect()
 }
 
 /// The pods with a claim that asks for more than it has.

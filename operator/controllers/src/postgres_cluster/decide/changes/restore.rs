@@ -19,6 +19,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::{RestorePhase, RestoreStatus};
 use super::{
     Action, Memory, Plan, PlanInput, PlannedAction,
     in_place::{AWAITS_VALID_SPEC, Question, StepPhase, describe_step, plan_step},
+    restore_room::{find_failed_growth, find_restore_size},
 };
 use crate::postgres_cluster::{
     decide::{is_forced, settle::decide_settle},
@@ -49,8 +50,13 @@ pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> 
     let request = input.cluster.restore.as_ref().filter(is_open);
     // A restore begins only on an instance's answer, so a stand-in for an invalid spec takes none.
     let may_begin = !input.cluster.is_stand_in;
+    let size = find_restore_size(input.cluster, &memory.changes, input.now);
+    let has_grown = size.is_some() && input.observed.capacities.values().min() >= size.as_ref();
+    let may_answer = may_begin && !has_grown;
     let answer =
-        request.filter(|_| may_begin).and_then(|request| memory.changes.restore.as_ref()?.to(request, input.now));
+        request.filter(|_| may_answer).and_then(|request| memory.changes.restore.as_ref()?.to(request, input.now));
+    let failed_growth = size.and_then(|_| find_failed_growth(input.cluster)).map(RestoreAnswer::Refused);
+    let answer = answer.map(|answer| failed_growth.as_ref().unwrap_or(answer));
     let (view, take_over_ms) = (input.view, input.cluster.timings.take_over_ms);
     let is_forced = is_forced(input.cluster, view.register);
     let asked = RestoreInput { request, view, observation, answer, take_over_ms, is_forced };

@@ -14,7 +14,7 @@ use super::*;
 use crate::postgres_cluster::{
     decide::{
         ChangeKind,
-        changes::{Answered, Check, memory::VALID_MS},
+        changes::{Answered, Check, find_restore_size, judge_room, memory::VALID_MS},
         decide,
     },
     effective::keep_instances,
@@ -34,8 +34,13 @@ restore: {id: one}
 "#;
 
 fn request() -> RestoreRequest {
-    let question =
-        RestoreQuestion { backup_id: None, target: RecoveryTarget::Latest, timeline: None, wants_progress: true };
+    let question = RestoreQuestion {
+        backup_id: None,
+        target: RecoveryTarget::Latest,
+        timeline: None,
+        wants_progress: true,
+        wants_shortage: true,
+    };
     RestoreRequest { id: "one".into(), question }
 }
 
@@ -83,6 +88,30 @@ fn an_instance_is_asked_while_the_cluster_is_looked_after_as_ever() {
     assert_eq!((phase(&refused), &refused.action), (Some("Refused"), &Action::Nothing));
     let again = plan(&settled(at(VALID_MS), "1", 1), &mut answered(RestoreAnswer::Refused("no backup".into())));
     assert!(matches!(again.action, Action::Planned(PlannedAction::Check(_))));
+}
+
+#[test]
+fn a_restore_that_lacks_room_waits_for_the_volumes_to_grow_or_names_the_command_that_helps() {
+    const GI: u64 = 1 << 30;
+    let lack = RestoreAnswer::LacksRoom { total: 16 * GI };
+    let limited = |size: &str| validated(&SPEC.replace("10Gi", &format!("10Gi, autoGrow: {{maxSize: {size}}}")));
+    let refusal = |cluster, capacity| match judge_room(&cluster, Some(capacity * GI), lack.clone()) {
+        RestoreAnswer::Refused(why) => why,
+        other => panic!("{other:?}"),
+    };
+    assert!(refusal(validated(SPEC), 10).ends_with(r#"--type=merge -p '{"spec":{"storage":{"size":"22Gi"}}}'"#));
+    assert!(refusal(limited("15Gi"), 10).contains(r#"{"size":"22Gi","autoGrow":{"maxSize":"22Gi"}}"#));
+    assert!(refusal(limited("17Gi"), 17).contains("23Gi"), "it has grown to the limit, and that was not enough");
+
+    let (cluster, mut memory, mut seen) = (limited("99Gi"), answered(lack.clone()), settled(at(1), "1", 1));
+    assert_eq!(judge_room(&cluster, Some(10 * GI), lack.clone()), lack);
+    assert_eq!(find_restore_size(&cluster, &memory.changes, at(1)), Some(22 * GI));
+    assert_eq!(find_restore_size(&limited("17Gi"), &memory.changes, at(1)), Some(17 * GI));
+    seen.capacities = [("shop-0".to_owned(), 22 * GI), ("shop-1".to_owned(), 10 * GI)].into();
+    let waiting = decide(&cluster, &seen, &mut memory, at(1));
+    assert_eq!((phase(&waiting), &waiting.action), (Some("Checking"), &Action::Nothing));
+    seen.capacities.insert("shop-1".to_owned(), 22 * GI);
+    assert!(matches!(decide(&cluster, &seen, &mut memory, at(1)).action, Action::Planned(PlannedAction::Check(_))));
 }
 
 #[test]
