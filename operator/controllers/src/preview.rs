@@ -15,6 +15,7 @@ use k8s_openapi::api::{
     core::v1::{ConfigMap, Pod, PodTemplateSpec, Service},
 };
 use kube::ResourceExt;
+use pgherd_core::agent_api::InstanceConfig;
 use pgherd_crds::{
     Backup, BackupSchedule, PostgresCluster, PostgresRole,
     names::{self, ROLE_PRIMARY, ROLE_REPLICA, keys},
@@ -101,10 +102,12 @@ fn build_preview(question: &Question, settings: &Settings) -> Preview {
         preview.problems.push(problem);
     }
     let config = question.config_map.as_ref().and_then(|map| map.data.as_ref()?.get(INSTANCE_JSON));
+    let live_config: Option<InstanceConfig> = config.and_then(|text| serde_json::from_str(text).ok());
     let references = References {
         backup: question.backup.clone().map(Arc::new),
         backup_cluster: question.backup_cluster.clone().map(Arc::new),
-        live_config: config.and_then(|text| serde_json::from_str(text).ok()),
+        has_incremental_schedule: live_config.as_ref().is_some_and(|config| config.wants_summaries),
+        live_config,
         ..References::default()
     };
     match validate_cluster(&question.cluster, &references, &settings.postgres_images) {

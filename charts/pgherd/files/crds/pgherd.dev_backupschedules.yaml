@@ -102,7 +102,7 @@ spec:
                 type: integer
               incremental:
                 description: |-
-                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later, with its parameter summarize_wal on). Default:
+                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later). pgherd then turns the parameter summarize_wal on, unless you have set it. Default:
                   full backups.
                 nullable: true
                 properties:

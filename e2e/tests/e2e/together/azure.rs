@@ -24,7 +24,7 @@ use pgherd_test_kit::{
 use serde_json::{Value, json};
 
 use super::{
-    incremental::{SUMMARIES, take_incremental},
+    incremental::take_incremental,
     outside::{Outside, restore_with_the_plugin},
     plugin::call::Plugin,
     verification::{verify, wait_verified},
@@ -196,7 +196,8 @@ async fn a_mirror_that_is_added_later_follows_incremental_backups_a_restore_in_p
     in_namespace("e2e-mirror-later", async |client, namespace| {
         let cluster = Cluster::new(client, namespace, "c");
         let second = Azure::start(&cluster, 10_003).await?;
-        apply(namespace, &manifests::cluster("c", 1, &format!("{SUMMARIES}{}", manifests::backup_to_store()))).await?;
+        let summaries = "  postgresql: {parameters: {summarize_wal: 'on'}}\n";
+        apply(namespace, &manifests::cluster("c", 1, &format!("{summaries}{}", manifests::backup_to_store()))).await?;
         cluster.wait_ready(1).await?;
         take_backup(client, namespace, "first", "c").await?;
         psql(namespace, "c-0", "app", &fill(10_000)).await?;

@@ -28,18 +28,14 @@ const SHRINK_AND_GROW: &str = "DELETE FROM shrink WHERE id > 50; VACUUM (TRUNCAT
      UPDATE goods SET price = price + 1 WHERE id <= 4000";
 const SHRUNK_DIGEST: &str = "SELECT count(*) || ' ' || sum(hashtext(id::text || name)::bigint) FROM shrink";
 
-/// The part of a spec that has PostgreSQL note what changes.
-pub(super) const SUMMARIES: &str = "  postgresql: {parameters: {summarize_wal: \"on\"}}\n";
-
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_chain_of_incremental_backups_comes_back_whole_and_stays_whole() -> Result<()> {
     in_namespace("e2e-incremental", async |client, namespace| {
         let has_summaries = major().parse::<u32>()? >= FIRST_MAJOR;
-        let summaries = if has_summaries { SUMMARIES } else { "" };
-        // The chain must begin in an empty store.
-        apply(namespace, &manifests::no_backups("c")).await?;
-        apply(namespace, &manifests::cluster("c", 1, &format!("{summaries}{}", manifests::backup_to_store()))).await?;
+        // The chain must begin in an empty store. Only the schedule asks for the summaries, also where PostgreSQL has none.
+        apply(namespace, &(manifests::no_backups("c") + "  incremental: {}\n")).await?;
+        apply(namespace, &manifests::cluster("c", 1, &manifests::backup_to_store())).await?;
         let cluster = Cluster::new(client, namespace, "c");
         cluster.wait_ready(1).await?;
         if !has_summaries {

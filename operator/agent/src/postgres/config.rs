@@ -12,7 +12,7 @@ use pgherd_core::{
     agent_api::{InstanceConfig, RecoveryTarget, paths::CLIENT_CA},
     cluster::{quorum::names_of_nobody, register::VoterSet},
     postgres::{
-        conf::{ConfInput, StandbyConf, render_conf},
+        conf::{ConfInput, StandbyConf, fit_summaries, render_conf},
         conf_file::merge_conf,
         fitting::fit_replay,
         hba::{render_closed_hba, render_hba, render_ident, render_ident_line},
@@ -177,6 +177,8 @@ fn build_conf_input(
         fitted.extend(fit_replay(started.size, room, segment_bytes, &config.parameters));
     }
     fitted.extend(config.logs_json.then(|| ("log_line_prefix".to_owned(), JSON_PREFIX.to_owned())));
+    let major = observe_major(&layout.pgdata);
+    fitted.extend(fit_summaries(config.wants_summaries, major));
     Ok(ConfInput {
         cluster: config.cluster.clone(),
         socket_dir: layout.socket_dir.display().to_string(),
@@ -202,7 +204,7 @@ fn build_conf_input(
         slots: observe_slots(&layout.pgdata)
             .map_err(|source| ConfigError { path: layout.pgdata.join("pg_replslot"), source })?,
         extension_paths: merge_conf(&[&extensions::read_settings(&layout.extensions)]),
-        major: observe_major(&layout.pgdata),
+        major,
         standby_slots: match role {
             Role::Primary { .. } if started.copies_slots => started.standby_slots,
             _ => Vec::new(),

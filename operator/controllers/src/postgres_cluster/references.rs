@@ -40,7 +40,9 @@ pub fn observe_references(context: &Context, cluster: &PostgresCluster) -> Refer
         .iter()
         .filter(|pod| pod.metadata.deletion_timestamp.is_none() && names::ordinal(name, &pod.name_any()).is_some());
     let mounted_identities = instances.map(|pod| find_identity(pod)).collect();
+    let schedules = context.stores.schedules.of_cluster(namespace, name);
     References {
+        has_incremental_schedule: schedules.iter().any(|schedule| schedule.spec.incremental.is_some()),
         backup,
         backup_cluster,
         live_config,

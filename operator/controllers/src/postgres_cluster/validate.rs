@@ -133,6 +133,7 @@ pub fn validate_cluster(
         timings: validate_timings(spec, failover_delay_ms, &mut problems),
         held_recipients: store.as_ref().and_then(|store| store::hold_recipients(store, references)),
         store,
+        wants_summaries: spec.backup.is_some() && references.has_incremental_schedule,
         parallelism: spec.backup.as_ref().and_then(|backup| backup.parallelism),
         recovery_store,
         source_server_secret: spec.source_server_secret().map(str::to_owned),

@@ -244,6 +244,9 @@ pub struct InstanceConfig {
     /// The first database may begin empty only if the store is proven to have no backup under the cluster's name.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub guards_empty_start: bool,
+    /// A schedule asks for incremental backups, which need the summaries of the WAL.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub wants_summaries: bool,
     /// `status.origin`. A restore in place needs it when the data that names it has been moved aside.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
@@ -332,6 +335,7 @@ impl InstanceConfig {
             resume: None,
             may_write_alone: false,
             guards_empty_start: false,
+            wants_summaries: false,
             origin: None,
             dismissal: None,
             standby: None,

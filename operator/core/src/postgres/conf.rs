@@ -205,7 +205,7 @@ pub fn render_conf(input: &ConfInput) -> String {
         set(&mut text, "wal_receiver_timeout", &format!("{REPLICA_TIMEOUT_SECONDS}s"));
     }
     let standby = input.standby.clone().unwrap_or_default();
-    if standby.is_about_to_end && user.contains_key(SUMMARIZE_WAL) {
+    if standby.is_about_to_end && (user.contains_key(SUMMARIZE_WAL) || input.fitted.contains_key(SUMMARIZE_WAL)) {
         set(&mut text, SUMMARIZE_WAL, "off");
     }
     render_standby(&mut text, &standby);
@@ -333,6 +333,21 @@ mod tests {
         let text = render(true, &on);
         assert!(text.rfind("summarize_wal = 'off'") > text.rfind("summarize_wal = 'on'"), "the last one holds");
         assert!(!render(true, &[]).contains("summarize_wal"), "PostgreSQL 16 does not start with it");
+    }
+
+    #[test]
+    fn a_schedule_turns_summaries_on_unless_the_user_the_version_or_a_promotion_forbids_it() {
+        let last_value = |major, is_about_to_end, given: &[(&str, &str)]| {
+            let standby = Some(StandbyConf { is_about_to_end, ..StandbyConf::default() });
+            let fitted = fit_summaries(true, major).into_iter().collect();
+            let text =
+                render_conf(&ConfInput { standby, fitted, parameters: parameters(given), ..ConfInput::default() });
+            text.lines().filter_map(|line| line.strip_prefix("summarize_wal = ")).next_back().map(str::to_owned)
+        };
+        assert_eq!(last_value(17, false, &[]).unwrap(), "'on'");
+        assert_eq!(last_value(17, false, &[("summarize_wal", "off")]).unwrap(), "'off'");
+        assert_eq!(last_value(17, true, &[]).unwrap(), "'off'");
+        assert_eq!(last_value(16, true, &[]), None);
     }
 
     #[test]

@@ -3,7 +3,10 @@
 use std::{fs, io, path::Path};
 
 use pgherd_backup::headers::control::{SLOT_DATABASE_AT, SLOT_RESTART_AT};
-use pgherd_core::{agent_api::InstanceConfig, postgres::lsn::Lsn};
+use pgherd_core::{
+    agent_api::InstanceConfig,
+    postgres::{conf::SUMMARIZE_WAL, lsn::Lsn},
+};
 
 use super::observe_control;
 use crate::{
@@ -26,8 +29,8 @@ pub async fn observe_oldest_needed(pgdata: &Path, config: &InstanceConfig) -> Re
     let of_slots = read_logical_restarts(&slots);
     let of_slots =
         of_slots.map_err(|source| PostgresError::Files { action: "read the slots in", path: slots, source })?;
-    let summarizes =
-        config.parameters.iter().any(|(name, value)| name.eq_ignore_ascii_case("summarize_wal") && !is_off(value));
+    let given = config.parameters.iter().find(|(name, _)| name.eq_ignore_ascii_case(SUMMARIZE_WAL));
+    let summarizes = given.map_or(config.wants_summaries, |(_, value)| !is_off(value));
     let summarized = find_summarized_end(&list_names(&pgdata.join("pg_wal/summaries"))?).filter(|_| summarizes);
     Ok(of_slots.into_iter().chain(summarized).fold(redo, Lsn::min))
 }

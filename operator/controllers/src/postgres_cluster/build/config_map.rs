@@ -57,6 +57,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         bootstrap: cluster.bootstrap.clone(),
         resume: cluster.resume.clone(),
         guards_empty_start: matches!(cluster.empty_start, EmptyStart::Guarded(_)),
+        wants_summaries: cluster.wants_summaries,
         may_write_alone: cluster.may_write_alone(),
         origin: None,
         dismissal: cluster.requests.dismissal.clone(),

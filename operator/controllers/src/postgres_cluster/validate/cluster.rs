@@ -98,6 +98,8 @@ pub struct ValidatedCluster {
     pub expires: bool,
     /// `spec.restore`: the restore in place that is asked for, or was.
     pub restore: Option<RestoreRequest>,
+    /// A schedule asks for incremental backups.
+    pub wants_summaries: bool,
     /// PostgreSQL parameters.
     pub parameters: BTreeMap<String, String>,
     /// pg_hba.conf entries.

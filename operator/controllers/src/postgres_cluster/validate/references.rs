@@ -18,6 +18,8 @@ pub struct References {
     pub mounted_identities: Vec<Option<String>>,
     /// Volume claims of the cluster's name that are older than the cluster: they may hold a database.
     pub kept_claims: Vec<String>,
+    /// One of the cluster's schedules has `incremental`.
+    pub has_incremental_schedule: bool,
     /// The annotation `pgherd.dev/recovery` of each claim that has it.
     pub recovery_notes: Vec<String>,
     /// The annotation `pgherd.dev/handover` of each claim that has it, by the claim's name.
