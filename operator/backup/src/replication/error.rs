@@ -111,6 +111,12 @@ impl From<ServerError> for ReplicationError {
 }
 
 impl ReplicationError {
+    /// The server no longer has a file of WAL that it was asked for.
+    #[must_use]
+    pub fn is_wal_gone(&self) -> bool {
+        self.code() == Some("58P01")
+    }
+
     /// The server's SQLSTATE, if the server reported this error.
     #[must_use]
     pub fn code(&self) -> Option<&str> {

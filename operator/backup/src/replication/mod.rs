@@ -24,13 +24,13 @@ use postgres_protocol::message::{backend::Message, frontend};
 pub use connect::SILENCE_SETTINGS;
 use connect::{Session, SessionKind};
 pub use error::{ReplicationError, ServerError};
-use query::{ANSWER_TIMEOUT, query, query_within, render_identifier};
+use query::{ANSWER_TIMEOUT, query, query_all, query_within, render_identifier};
 
 pub use query::Row;
 pub(crate) use query::render_literal;
 pub use sql::SqlClient;
 use tls::PostgresTls;
-pub use wal_stream::{WalSlot, has_wal};
+pub use wal_stream::{LiveWal, WalSlot, has_wal};
 use wire::parse_server_error;
 
 use crate::wal::find_origin;
@@ -178,13 +178,13 @@ impl ReplicationClient {
     /// # Errors
     /// [`ReplicationError`]; also for a logical slot.
     pub async fn read_slot(&mut self, name: &str) -> Result<Option<SlotInfo>, ReplicationError> {
-        let row = self.query_row(&format!("READ_REPLICATION_SLOT {}", render_identifier(name))).await?;
-        if row.first().is_none_or(Option::is_none) {
-            return Ok(None);
-        }
-        let restart_lsn = row.get(1).is_some_and(Option::is_some).then(|| parse_column(&row, 1)).transpose()?;
-        let timeline = row.get(2).is_some_and(Option::is_some).then(|| parse_column(&row, 2)).transpose()?;
-        Ok(Some(SlotInfo { restart_lsn, timeline: timeline.map(TimelineId) }))
+        parse_slot(&self.query_row(&render_slot_question(name)).await?)
+    }
+
+    /// The same for several slots, in their order.
+    pub async fn read_slots(&mut self, names: &[String]) -> Result<Vec<Option<SlotInfo>>, ReplicationError> {
+        let questions = Vec::from_iter(names.iter().map(|name| render_slot_question(name)));
+        query_all(&mut self.wire, &questions).await?.iter().map(parse_slot).collect()
     }
 
     /// `DROP_REPLICATION_SLOT`; a slot that is not there is fine.
@@ -241,6 +241,19 @@ impl ReplicationClient {
         let rows = query(&mut self.wire, sql).await?;
         rows.into_iter().next().ok_or_else(|| ReplicationError::Protocol(format!("{sql} was answered without a row")))
     }
+}
+
+fn render_slot_question(name: &str) -> String {
+    format!("READ_REPLICATION_SLOT {}", render_identifier(name))
+}
+
+fn parse_slot(row: &Row) -> Result<Option<SlotInfo>, ReplicationError> {
+    if row.first().is_none_or(Option::is_none) {
+        return Ok(None);
+    }
+    let restart_lsn = row.get(1).is_some_and(Option::is_some).then(|| parse_column(row, 1)).transpose()?;
+    let timeline = row.get(2).is_some_and(Option::is_some).then(|| parse_column(row, 2)).transpose()?;
+    Ok(Some(SlotInfo { restart_lsn, timeline: timeline.map(TimelineId) }))
 }
 
 async fn watch(wire: &mut Session) -> ReplicationError {

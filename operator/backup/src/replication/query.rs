@@ -28,6 +28,24 @@ where
     query_within(wire, sql, ANSWER_TIMEOUT).await
 }
 
+/// Sends all commands before it reads their rows, so that a distant server costs only one round trip.
+pub(super) async fn query_all<S>(wire: &mut Wire<S>, commands: &[String]) -> Result<Vec<Row>, ReplicationError>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let mut rows = Vec::new();
+    let exchange = async {
+        wire.send(|buffer| commands.iter().try_for_each(|command| frontend::query(command, buffer))).await?;
+        for _ in commands {
+            read_answer(wire, |message| keep_row(&mut rows, message)).await?;
+        }
+        Ok::<_, ReplicationError>(())
+    };
+    let silent = |_| ReplicationError::Timeout { what: "answer", after: ANSWER_TIMEOUT };
+    tokio::time::timeout(ANSWER_TIMEOUT, exchange).await.map_err(silent)??;
+    Ok(rows)
+}
+
 /// Runs a command that may take as long as `after`, and returns its rows.
 pub(super) async fn query_within<S>(
     wire: &mut Wire<S>,
@@ -38,15 +56,18 @@ where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let mut rows = Vec::new();
-    let hear = |message| match message {
+    converse(wire, |buffer| frontend::query(sql, buffer), |message| keep_row(&mut rows, message), after).await?;
+    Ok(rows)
+}
+
+fn keep_row(rows: &mut Vec<Row>, message: Message) -> Result<(), ReplicationError> {
+    match message {
         Message::DataRow(_) if rows.len() >= MAX_ROWS => {
             Err(ReplicationError::Protocol("more rows than expected".into()))
         }
         Message::DataRow(body) => parse_row(&body).map(|row| rows.push(row)),
         _ => Err(ReplicationError::Protocol("an answer out of place".into())),
-    };
-    converse(wire, |buffer| frontend::query(sql, buffer), hear, after).await?;
-    Ok(rows)
+    }
 }
 
 /// Sends what `ask` writes, and reads the answer up to its end. `hear` gets the messages that carry content.

@@ -24,7 +24,7 @@ use super::{ConnectOptions, ReplicationError};
 use crate::wal::{segment_name, segment_names};
 use queue::{Piece, QueueReader, QueueWriter};
 use receive::Receiver;
-pub use receive::has_wal;
+pub use receive::{LiveWal, has_wal};
 pub use slot::WalSlot;
 
 /// The pause after the server has refused a connection for WAL, for example because all its WAL senders are busy.

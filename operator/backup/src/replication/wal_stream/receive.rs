@@ -1,4 +1,5 @@
-//! A connection over which WAL is read. It is closed whenever no complete segment is left, and so no WAL sender waits on it in between.
+//! A connection over which WAL is read. A backup closes it whenever no complete segment is left, and so no WAL sender waits on it in
+//! between. A standby keeps it open.
 
 use std::time::Duration;
 
@@ -13,8 +14,7 @@ use crate::replication::{
     ConnectOptions, ReplicationClient, ReplicationError, SILENCE_TIMEOUT, query::converse, wire::parse_server_error,
 };
 
-const WHAT: &str = "the WAL of a backup";
-const UNDEFINED_FILE: &str = "58P01";
+const WHAT: &str = "the stream of WAL";
 /// Before the WAL in a message come a tag, its position, the server's position and a time.
 const HEAD_BYTES: usize = 25;
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -58,7 +58,7 @@ impl Receiver {
         };
         let ask = |buffer: &mut BytesMut| frontend::query(&command, buffer);
         match converse(self.client.wire(), ask, hear, SILENCE_TIMEOUT).await {
-            Err(error) if error.code() == Some(UNDEFINED_FILE) => Ok(None),
+            Err(error) if error.is_wal_gone() => Ok(None),
             answered => answered.map(|()| content),
         }
     }
@@ -79,22 +79,28 @@ impl Receiver {
 
     async fn fill(&mut self) -> Result<(), ReplicationError> {
         while self.rest.is_empty() {
-            match self.client.wire().read(WHAT).await? {
-                // Only a session with a `wal_sender_timeout` is asked for an answer.
-                Message::CopyData(body) if matches!(body.data(), [b'k', .., 1]) => self.answer().await?,
-                Message::CopyData(body) => self.accept(body.into_bytes())?,
-                Message::CopyOutResponse(_) | Message::NoticeResponse(_) | Message::ParameterStatus(_) => {}
-                Message::ErrorResponse(body) => return Err(parse_server_error(body.fields())?.into()),
-                _ => return Err(ReplicationError::UnexpectedEnd(WHAT)),
-            }
+            self.hear(None).await?;
         }
         Ok(())
     }
 
-    /// The answer confirms no WAL, so it can't acknowledge a commit.
-    async fn answer(&mut self) -> Result<(), ReplicationError> {
+    /// Takes in one message. Only a standby has `replayed` something.
+    async fn hear(&mut self, replayed: Option<Lsn>) -> Result<(), ReplicationError> {
+        match self.client.wire().read(WHAT).await? {
+            // Only a session with a `wal_sender_timeout` is asked for an answer.
+            Message::CopyData(body) if matches!(body.data(), [b'k', .., 1]) => self.answer(replayed).await,
+            Message::CopyData(body) => self.accept(body.into_bytes()),
+            Message::CopyOutResponse(_) | Message::NoticeResponse(_) | Message::ParameterStatus(_) => Ok(()),
+            Message::ErrorResponse(body) => Err(parse_server_error(body.fields())?.into()),
+            _ => Err(ReplicationError::UnexpectedEnd(WHAT)),
+        }
+    }
+
+    /// The answer names no flushed WAL, so it can't acknowledge a commit. A server that stops waits until a standby has received all WAL.
+    async fn answer(&mut self, replayed: Option<Lsn>) -> Result<(), ReplicationError> {
+        let (received, replayed) = replayed.map_or((Lsn::ZERO, Lsn::ZERO), |replayed| (self.expected, replayed));
         let report = |buffer: &mut BytesMut| {
-            frontend::CopyData::new(render_report(Lsn::ZERO)).map(|message| message.write(buffer))
+            frontend::CopyData::new(render_report(received, Lsn::ZERO, replayed)).map(|message| message.write(buffer))
         };
         self.client.wire().send(report).await
     }
@@ -134,6 +140,23 @@ impl Receiver {
     }
 }
 
+/// A server's WAL as it is written. It holds no slot there.
+#[derive(Debug)]
+pub struct LiveWal(Receiver);
+
+impl LiveWal {
+    /// The session needs a `silence_timeout`, so that the server sends signs of life.
+    pub async fn start(client: ReplicationClient, timeline: TimelineId, from: Lsn) -> Result<Self, ReplicationError> {
+        let mut receiver = Receiver { client, flushed: from, expected: from, rest: Bytes::new() };
+        receiver.start(timeline, from).await.map(|()| Self(receiver))
+    }
+
+    /// The WAL in the server's next message, which may be none. The server is told `replayed` if it asks.
+    pub async fn next(&mut self, replayed: Lsn) -> Result<Bytes, ReplicationError> {
+        self.0.hear(Some(replayed)).await.map(|()| std::mem::take(&mut self.0.rest))
+    }
+}
+
 /// Whether the server still has the WAL at `from`. That position must lie before the end of its WAL.
 pub async fn has_wal(options: &ConnectOptions, timeline: TimelineId, from: Lsn) -> Result<bool, ReplicationError> {
     let mut receiver = Receiver {
@@ -146,7 +169,7 @@ pub async fn has_wal(options: &ConnectOptions, timeline: TimelineId, from: Lsn) 
     let read = receiver.read(1).await;
     receiver.close().await;
     match read {
-        Err(error) if error.code() == Some(UNDEFINED_FILE) => Ok(false),
+        Err(error) if error.is_wal_gone() => Ok(false),
         read => read.map(|_| true),
     }
 }

@@ -191,18 +191,18 @@ async fn move_slot(client: &mut ReplicationClient, slot: &str, to: Lsn) -> Resul
     let command = format!("START_REPLICATION SLOT {} PHYSICAL {to}", render_identifier(slot));
     let ask = |buffer: &mut BytesMut| {
         frontend::query(&command, buffer)?;
-        frontend::CopyData::new(render_report(to))?.write(buffer);
+        frontend::CopyData::new(render_report(to, to, Lsn::ZERO))?.write(buffer);
         frontend::copy_done(buffer);
         Ok(())
     };
     converse(client.wire(), ask, |_| Ok(()), SILENCE_TIMEOUT).await
 }
 
-/// A standby status update: written and flushed up to `lsn`, nothing applied, no time, and no wish for an answer.
-pub(super) fn render_report(lsn: Lsn) -> BytesMut {
+/// A standby status update without a time, and without a wish for an answer. Only a flushed position moves a slot or acknowledges a commit.
+pub(super) fn render_report(received: Lsn, flushed: Lsn, replayed: Lsn) -> BytesMut {
     let mut report = BytesMut::new();
     report.put_u8(b'r');
-    for field in [lsn.0, lsn.0, 0, 0] {
+    for field in [received.0, flushed.0, replayed.0, 0] {
         report.put_u64(field);
     }
     report.put_u8(0);
