@@ -1053,8 +1053,9 @@ spec:
                             type: string
                           connectionSecretRef:
                             description: |-
-                              A Secret that names a running server, which the cluster copies and follows by streaming. Its key `uri` has a login with the right
-                              `REPLICATION`, and its key `ca.crt` has the server's CA. It needs `target.standby`.
+                              A Secret that names a running server, which the cluster follows by streaming. Its key `uri` has a login with the right
+                              `REPLICATION`, and its key `ca.crt` has the server's CA. It needs `target.standby`. With `objectStore`, the archive of that
+                              server provides the copy and bridges interruptions.
                             nullable: true
                             properties:
                               name:
@@ -1249,8 +1250,8 @@ spec:
                         x-kubernetes-validations:
                         - message: give exactly one of backupRef and objectStore
                           rule: has(self.connectionSecretRef) || has(self.backupRef) != has(self.objectStore)
-                        - message: 'connectionSecretRef names a running server: remove all other fields of from'
-                          rule: '!has(self.connectionSecretRef) || !(has(self.backupRef) || has(self.objectStore) || has(self.systemId) || has(self.backupId))'
+                        - message: 'connectionSecretRef names a running server: give it alone, or with the objectStore and cluster of that server''s archive'
+                          rule: '!has(self.connectionSecretRef) || !(has(self.backupRef) || has(self.archive) || has(self.backupId) || (has(self.systemId) && !has(self.objectStore)))'
                         - message: objectStore needs cluster, the name that the cluster had when it was backed up, or archive, the key of a tar archive of pg_basebackup
                           rule: has(self.objectStore) == (has(self.cluster) || has(self.archive))
                         - message: 'archive cannot be combined with cluster, systemId, backupId or encryption: those are for backups made by pgherd'
@@ -5229,7 +5230,7 @@ spec:
                     nullable: true
                     type: string
                   differences:
-                    description: 'With `from.connectionSecretRef`: what will be different from the source after the promotion.'
+                    description: 'With only `from.connectionSecretRef`: what will be different from the source after the promotion.'
                     items:
                       type: string
                     type: array
@@ -5251,13 +5252,13 @@ spec:
                     type: object
                   lagBytes:
                     description: |-
-                      With `from.connectionSecretRef`: the bytes of WAL that the source has written and that instance has not replayed. It is absent
+                      With only `from.connectionSecretRef`: the bytes of WAL that the source has written and that instance has not replayed. It is absent
                       while the source is unreachable.
                     format: int64
                     nullable: true
                     type: integer
                   lockouts:
-                    description: 'With `from.connectionSecretRef`: the source''s clients that the promotion would lock out. They don''t block it.'
+                    description: 'With only `from.connectionSecretRef`: the source''s clients that the promotion would lock out. They don''t block it.'
                     items:
                       description: Clients of the source that the promoted cluster would refuse.
                       properties:
@@ -5292,6 +5293,15 @@ spec:
                     format: date-time
                     nullable: true
                     type: string
+                  secondsAtRisk:
+                    description: |-
+                      With both: a promotion would now lose the commits of at most so many seconds, rounded down. While the standby follows the
+                      archive, it also grows if the source is idle.
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   systemId:
                     description: The system identifier of the database that it follows.
                     nullable: true
@@ -5303,8 +5313,14 @@ spec:
                     minimum: 0.0
                     nullable: true
                     type: integer
+                  via:
+                    description: |-
+                      With both `from.objectStore` and `from.connectionSecretRef`: `Stream` if an instance streams from the source, and otherwise
+                      `Archive`. The condition `Standby` then says why.
+                    nullable: true
+                    type: string
                   wayBack:
-                    description: 'With `from.connectionSecretRef`: whether the source could follow this cluster after the promotion.'
+                    description: 'With only `from.connectionSecretRef`: whether the source could follow this cluster after the promotion.'
                     nullable: true
                     properties:
                       obstacles:

@@ -1,5 +1,9 @@
-# A standby of the cluster in production.yaml, for a second Kubernetes cluster in another region. It follows the source's archive, serves
-# reads, and can take over. Its namespace needs the Secrets `backup-keys`, which may be read-only keys here, and `north-keys`.
+# A standby of the cluster in production.yaml, for a second Kubernetes cluster in another region. It streams from the source, falls back to
+# the source's archive, serves reads, and can take over. The source needs the same `roles` and `outsideReplica`, and a Service that this
+# region can reach. The namespace needs these Secrets:
+#   backup-keys, which may be read-only keys here, and north-keys;
+#   standby-login, with the same key `password` as in the source's namespace;
+#   south, whose key `uri` is postgresql://standby:PASSWORD@shop.south.example.com?sslmode=require
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
 metadata:
@@ -7,8 +11,10 @@ metadata:
 spec:
   version: 17                   # the same major version as the source
   instances: 3
-  synchronous:
-    mode: Required              # this takes effect with the promotion
+  roles:
+  - {name: standby, replication: true, passwordSecretRef: {name: standby-login}}
+  outsideReplica:               # after a regional switchover, the former source streams from this cluster
+    role: standby
   resources:
     requests:
       cpu: "1"
@@ -21,6 +27,8 @@ spec:
     recovery:
       from:
         cluster: shop
+        connectionSecretRef:    # without it, the standby follows only the archive
+          name: south
         objectStore:
           endpoint: https://s3.example.com
           bucket: backups

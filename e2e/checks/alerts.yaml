@@ -15,6 +15,7 @@ tests:
       - {series: 'pgherd_cluster_archive_lag_bytes{namespace="web",cluster="shop"}', values: '16777216x120'}
       # A standby whose source's store was away for five minutes.
       - {series: 'pgherd_cluster_standby_following{namespace="north",cluster="shop"}', values: '1x60 0x5 1x55'}
+      - {series: 'pgherd_cluster_standby_streaming{namespace="north",cluster="shop"}', values: '1x110 0x5 1x5'}
       - {series: 'pgherd_instance_lag_bytes{namespace="web",cluster="shop",pod="shop-1"}', values: '0x120'}
       - {series: 'pgherd_reconcile_failures_total{controller="postgres-cluster",stage="observe"}', values: '0+1x120'}
       - {series: 'pg_up{namespace="web",cluster="shop",pod="shop-0"}', values: '1x120'}
@@ -49,6 +50,7 @@ tests:
       - {series: 'pgherd_instance_lag_bytes{namespace="web",cluster="shop",pod="shop-1"}', values: '2147483648x60'}
       - {series: 'pgherd_instance_lag_bytes{namespace="web",cluster="shop",pod="shop-2"}', values: '0x60'}
       - {series: 'pgherd_cluster_standby_following{namespace="north",cluster="wiki"}', values: '0x60'}
+      - {series: 'pgherd_cluster_standby_streaming{namespace="north",cluster="wiki"}', values: '0x60'}
       - {series: 'pgherd_reconcile_failures_total{controller="postgres-cluster",stage="observe"}', values: '0+30x60'}
     promql_expr_test:
       - expr: 'count by (alertname, cluster, pod) (ALERTS{alertstate="firing"})'
@@ -62,6 +64,7 @@ tests:
           - {labels: '{alertname="PostgresFailoverBlocked", cluster="shop"}', value: 1}
           - {labels: '{alertname="PostgresMirrorBehind", cluster="shop"}', value: 1}
           - {labels: '{alertname="PostgresReplicaBehind", cluster="shop", pod="shop-1"}', value: 1}
+          - {labels: '{alertname="PostgresStandbyOnArchive", cluster="wiki"}', value: 1}
           - {labels: '{alertname="PostgresStandbyStalled", cluster="wiki"}', value: 1}
           - {labels: '{alertname="PostgresWithoutPrimary", cluster="shop"}', value: 1}
     alert_rule_test:

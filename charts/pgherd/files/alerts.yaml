@@ -83,6 +83,14 @@ groups:
           summary: "The standby {{ $labels.namespace }}/{{ $labels.cluster }} does not follow its source"
           description: "A promotion would lose more and more commits. The condition Standby says why. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgresstandbystalled"
+      - alert: PostgresStandbyOnArchive
+        expr: max by (namespace, cluster) (pgherd_cluster_standby_streaming) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The standby {{ $labels.namespace }}/{{ $labels.cluster }} does not stream from its source"
+          description: "A promotion would lose what the source has not archived. The condition Standby says why. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgresstandbyonarchive"
       - alert: PostgresReplicaBehind
         expr: max by (namespace, cluster, pod) (pgherd_instance_lag_bytes) > 1024 * 1024 * 1024
         for: 15m

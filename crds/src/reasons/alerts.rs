@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 36] = [
+pub(super) const ALERTS: [(&str, &str, &str); 37] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may become the primary](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -38,6 +38,11 @@ pub(super) const ALERTS: [(&str, &str, &str); 36] = [
     (
         "PostgresStandbyStalled",
         "a [standby](standby.md#when-the-standby-stands-still) has not followed its source for ten minutes",
+        EXPLAIN,
+    ),
+    (
+        "PostgresStandbyOnArchive",
+        "a standby has not [streamed from its source](standby.md#the-stream) for ten minutes, so a promotion would lose more",
         EXPLAIN,
     ),
     (

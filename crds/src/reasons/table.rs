@@ -143,6 +143,10 @@ reasons! {
         "delete the standby and its volumes, and create it again: `kubectl delete pgc CLUSTER`", "standby.md#when-the-standby-stands-still";
     SourceMoved => NeedsYou, "the source archives to another place now, so the standby's data gets older",
         "name the source's present object store in `spec.bootstrap.recovery.from`: `kubectl edit pgc CLUSTER`", "standby.md#when-the-standby-stands-still";
+    DiscardedCommitsKept => NeedsYou, "an instance of the standby keeps a folder with commits that a failover of the source has lost",
+        "take the rows that you need from that folder. The message names it: `kubectl describe pgc CLUSTER`"
+        or "delete the folder, with its path in place of NAME: `kubectl exec POD -c postgres -- rm -r NAME`" losing "the commits that you have not taken",
+        "standby.md#if-the-source-loses-commits";
     CopyingAnew => Lengthy, "an instance of the standby can't go on with its data, and copies the source's newest backup",
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#when-the-standby-stands-still";
     CopyFailing => NeedsYou, "an instance of the standby needs a new copy and can't make it, for example without room",
@@ -230,6 +234,9 @@ reasons! {
         "correct the selector, or place an instance on such a node; see the labels with `kubectl get nodes --show-labels`", "placement.md#prefer-a-place-for-the-primary";
     NodesUnreadable => Notice, "`spec.primary` has no effect, because the operator is not allowed to read nodes",
         "allow the operator to get, list and watch nodes, or remove the field: `kubectl edit pgc CLUSTER`", "placement.md#prefer-a-place-for-the-primary";
+    OnArchive => Notice, "the standby does not stream at present, so a promotion would lose what the source has not archived",
+        "wait. If it lasts, repair what the message names, in the Secret of `connectionSecretRef` or on the source: `kubectl pgherd status CLUSTER -w`",
+        "standby.md#the-stream";
     OneZoneConfirms => Notice, "the cluster spans zones, but the replicas in the primary's zone can confirm a commit alone",
         "spread the instances over more zones, or raise `spec.synchronous.replicas`: `kubectl edit pgc CLUSTER`", "placement.md#spread-over-zones";
     NoResourceRequests => Notice, "the instances request no CPU or no memory",

@@ -47,8 +47,8 @@ pub use self::{
     },
     network_policy::{AddressBlock, NetworkClient, NetworkPolicySettings},
     phases::{
-        CaPhase, MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, StandbyPhase, SwitchoverPhase,
-        UpgradePhase,
+        CaPhase, MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, StandbyPhase, StandbyWay,
+        SwitchoverPhase, UpgradePhase,
     },
     platform::{DisruptionBudget, JobSettings, RunAs},
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},

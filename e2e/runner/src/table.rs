@@ -94,7 +94,8 @@ const MAIN_MODULES: &str = "binary(=verification) & test(/^(restore|prune|dumps)
         | test(/^(objects|realistic|recoveries|retention|slots|stores|wal_archive|wire)::/))
     | binary(=agent) & (
         test(/^(access|admission|divergence|failsafe|fencing|in_place|last_copy|obstacles)::/)
-        | test(/^(old_data|pair|restores|serving|settings|switchover|timelines)::/))";
+        | test(/^(old_data|pair|restores|serving|settings|switchover|timelines)::/)
+        | test(/^standby::streaming::/))";
 
 #[rustfmt::skip]
 fn with_servers() -> Vec<Part> {

@@ -137,7 +137,7 @@ pub struct RestoreSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("has(self.connectionSecretRef) || has(self.backupRef) != has(self.objectStore)").message("give exactly one of backupRef and objectStore"))]
-#[x_kube(validation = Rule::new("!has(self.connectionSecretRef) || !(has(self.backupRef) || has(self.objectStore) || has(self.systemId) || has(self.backupId))").message("connectionSecretRef names a running server: remove all other fields of from"))]
+#[x_kube(validation = Rule::new("!has(self.connectionSecretRef) || !(has(self.backupRef) || has(self.archive) || has(self.backupId) || (has(self.systemId) && !has(self.objectStore)))").message("connectionSecretRef names a running server: give it alone, or with the objectStore and cluster of that server's archive"))]
 #[x_kube(validation = Rule::new("has(self.objectStore) == (has(self.cluster) || has(self.archive))").message("objectStore needs cluster, the name that the cluster had when it was backed up, or archive, the key of a tar archive of pg_basebackup"))]
 #[x_kube(validation = Rule::new("!has(self.archive) || !(has(self.cluster) || has(self.systemId) || has(self.backupId) || has(self.encryption))").message("archive cannot be combined with cluster, systemId, backupId or encryption: those are for backups made by pgherd"))]
 #[x_kube(validation = Rule::new("!has(self.encryption) || has(self.objectStore)").message("encryption goes with objectStore: with backupRef the identity of the Backup's cluster is used"))]
@@ -145,8 +145,9 @@ pub struct RecoverySource {
     /// A Backup in this namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup_ref: Option<LocalReference>,
-    /// A Secret that names a running server, which the cluster copies and follows by streaming. Its key `uri` has a login with the right
-    /// `REPLICATION`, and its key `ca.crt` has the server's CA. It needs `target.standby`.
+    /// A Secret that names a running server, which the cluster follows by streaming. Its key `uri` has a login with the right
+    /// `REPLICATION`, and its key `ca.crt` has the server's CA. It needs `target.standby`. With `objectStore`, the archive of that
+    /// server provides the copy and bridges interruptions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connection_secret_ref: Option<LocalReference>,
     /// The object store to restore from, if there is no Backup object.

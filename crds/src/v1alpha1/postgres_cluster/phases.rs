@@ -105,6 +105,38 @@ phases! {
     MigrationPhase: Pending | Refused | Copying | Following | Leading | Completed | Cancelled;
 }
 
+/// How a standby with both an archive and a server gets its WAL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StandbyWay {
+    /// From the source's primary.
+    Stream,
+    /// From the object store.
+    Archive,
+    /// A word that this release does not know. It is written back unchanged.
+    Other(String),
+}
+
+impl StandbyWay {
+    /// As the status spells it.
+    #[must_use]
+    pub fn as_str(&self) -> &str {
+        match self {
+            Self::Stream => "Stream",
+            Self::Archive => "Archive",
+            Self::Other(word) => word,
+        }
+    }
+}
+
+impl From<&str> for StandbyWay {
+    fn from(word: &str) -> Self {
+        let known = [Self::Stream, Self::Archive].into_iter().find(|way| way.as_str() == word);
+        known.unwrap_or_else(|| Self::Other(word.to_owned()))
+    }
+}
+
+as_string!(StandbyWay);
+
 impl RestorePhase {
     /// Nothing more happens for this id.
     #[must_use]

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ClientLockout, FormerServerStatus, PostgresClusterSpec, StandbyPhase, WayBackStatus};
+use super::{ClientLockout, FormerServerStatus, PostgresClusterSpec, StandbyPhase, StandbyWay, WayBackStatus};
 
 /// The recovery does not end. The instances keep replaying the source's WAL, and serve reads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -59,17 +59,25 @@ pub struct StandbyStatus {
     /// The system identifier of the database that it follows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub system_id: Option<String>,
-    /// With `from.connectionSecretRef`: the bytes of WAL that the source has written and that instance has not replayed. It is absent
+    /// With both `from.objectStore` and `from.connectionSecretRef`: `Stream` if an instance streams from the source, and otherwise
+    /// `Archive`. The condition `Standby` then says why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub via: Option<StandbyWay>,
+    /// With both: a promotion would now lose the commits of at most so many seconds, rounded down. While the standby follows the
+    /// archive, it also grows if the source is idle.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds_at_risk: Option<u32>,
+    /// With only `from.connectionSecretRef`: the bytes of WAL that the source has written and that instance has not replayed. It is absent
     /// while the source is unreachable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_bytes: Option<i64>,
-    /// With `from.connectionSecretRef`: what will be different from the source after the promotion.
+    /// With only `from.connectionSecretRef`: what will be different from the source after the promotion.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<String>,
-    /// With `from.connectionSecretRef`: the source's clients that the promotion would lock out. They don't block it.
+    /// With only `from.connectionSecretRef`: the source's clients that the promotion would lock out. They don't block it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lockouts: Vec<ClientLockout>,
-    /// With `from.connectionSecretRef`: whether the source could follow this cluster after the promotion.
+    /// With only `from.connectionSecretRef`: whether the source could follow this cluster after the promotion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub way_back: Option<WayBackStatus>,
     /// After the promotion, while the spec has `from.connectionSecretRef` and instances run: what has become of that server.
@@ -87,10 +95,18 @@ impl PostgresClusterSpec {
         self.bootstrap.as_ref()?.recovery.as_ref()?.target.as_ref()?.standby.as_ref()
     }
 
-    /// The name in `bootstrap.recovery.from.connectionSecretRef`.
+    /// The name in `bootstrap.recovery.from.connectionSecretRef`, if that server is the only source.
     #[must_use]
     pub fn source_server_secret(&self) -> Option<&str> {
-        Some(&self.bootstrap.as_ref()?.recovery.as_ref()?.from.connection_secret_ref.as_ref()?.name)
+        let from = &self.bootstrap.as_ref()?.recovery.as_ref()?.from;
+        Some(&from.connection_secret_ref.as_ref().filter(|_| from.object_store.is_none())?.name)
+    }
+
+    /// The same name, if the source's archive is named beside it.
+    #[must_use]
+    pub fn stream_secret(&self) -> Option<&str> {
+        let from = &self.bootstrap.as_ref()?.recovery.as_ref()?.from;
+        Some(&from.connection_secret_ref.as_ref().filter(|_| from.object_store.is_some())?.name)
     }
 }
 

@@ -55,7 +55,7 @@ use crate::{
         bootstrap::show_recovery,
         catch_up::OwnArchive,
         reindex,
-        standby::{departure, source_server, token},
+        standby::{departure, source_server, stream, token},
         stop,
     },
     tenure::{
@@ -221,6 +221,7 @@ fn start_other_tasks(agent: &Arc<Agent>, certificates: watch::Receiver<u64>) -> 
     tasks.keep("store-change", agent, departure::keep_noting);
     tasks.keep("token-withdrawal", agent, token::keep_withdrawing);
     tasks.keep("source-link", agent, source_server::link::keep_linked);
+    tasks.keep("source-stream", agent, stream::keep_streaming);
     tasks.keep("take-over-checks", agent, source_server::readiness::keep_checking);
     tasks.keep("catalog", agent, catalog::keep_looking);
     tasks.keep("reindex", agent, reindex::keep_repairing);

@@ -34,6 +34,7 @@ use crate::{
         script_runner::ScriptRunner,
         server::Server,
         source_link::SourceLink,
+        source_stream::SourceStream,
         source_watch::SourceWatch,
         timeouts::Timeouts,
         warming::WarmingState,
@@ -95,6 +96,8 @@ pub struct Agent {
     pub source_watch: tokio::sync::Mutex<SourceWatch>,
     /// What it knows of a source that is a running server.
     pub source_link: SourceLink,
+    /// What it streams from the source of that archive.
+    pub source_stream: SourceStream,
     pub warming: WarmingState,
     pub load: LoadState,
     /// Wakes the control loop.
@@ -147,6 +150,7 @@ impl Agent {
             migration_activity: watch::Sender::new(None),
             certificates: watch::Sender::default(),
             source_link: SourceLink::default(),
+            source_stream: SourceStream::default(),
             source_watch: tokio::sync::Mutex::default(),
             warming: WarmingState::default(),
             load: LoadState::default(),

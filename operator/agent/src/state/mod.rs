@@ -11,6 +11,7 @@ pub mod script_runner;
 pub mod server;
 pub mod settings;
 pub mod source_link;
+pub mod source_stream;
 pub mod source_watch;
 pub mod status;
 pub mod timeouts;

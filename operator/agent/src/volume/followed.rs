@@ -3,6 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
+use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{FollowerStage, Reached},
     cluster::standby::following::ArchiveOutline,
@@ -43,6 +44,9 @@ pub struct Followed {
     /// The stop of a source server that was proven when the promotion began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown: Option<Shutdown>,
+    /// The source has discarded the WAL after this position, and this data may be the last copy of commits in it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub discarded_after: Option<Lsn>,
 }
 
 impl Followed {
@@ -101,8 +105,22 @@ pub fn finish_move(layout: &Layout) -> Result<bool, VolumeError> {
     rename(&locate_copied(layout), &layout.pgdata).map(|()| true)
 }
 
-/// Moves followed data aside until its replacement has proven itself. No server may run.
+/// The folders with commits that the source has discarded, each with the time of its last commit.
+pub fn list_discarded(layout: &Layout) -> Result<Vec<(PathBuf, Timestamp)>, VolumeError> {
+    let mut found = Vec::new();
+    for folder in list_folders(&layout.volume, &[Kind::Former])? {
+        // A damaged record in a folder that stays anyway must not stop the standby.
+        let followed = Followed::read(&folder).ok().flatten().filter(|followed| followed.discarded_after.is_some());
+        found.extend(followed.map(|followed| (folder, followed.reached.time)));
+    }
+    Ok(found)
+}
+
+/// Moves followed data aside until its replacement has proven itself, or for good if it has discarded commits. No server may run.
 pub fn supersede(layout: &Layout) -> Result<(), VolumeError> {
+    if Followed::read(&layout.pgdata)?.is_some_and(|followed| followed.discarded_after.is_some()) {
+        return keep_for_good(layout).map(drop);
+    }
     rename_with_time(&layout.pgdata, Kind::Superseded).map(drop)
 }
 

@@ -19,6 +19,7 @@ pub mod pgdata;
 pub mod removal;
 mod room;
 pub mod stored;
+pub mod streamed_wal;
 pub mod tablespaces;
 pub mod tail_copies;
 pub(crate) mod temporary;

@@ -137,6 +137,7 @@ pub fn validate_cluster(
         parallelism: spec.backup.as_ref().and_then(|backup| backup.parallelism),
         recovery_store,
         source_server_secret: spec.source_server_secret().map(str::to_owned),
+        stream_secret: spec.stream_secret().map(str::to_owned),
         replica_source: spec.replica_source.unwrap_or_default(),
         bootstrap,
         resume: resume::validate_resume(cluster, &mut problems),

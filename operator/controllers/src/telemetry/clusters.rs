@@ -26,6 +26,10 @@ pub struct ClusterSample {
     pub standby_following: Option<bool>,
     /// For a standby: the time that it has reached, in seconds since the Unix epoch.
     pub standby_reached_at: Option<i64>,
+    /// For a standby with both an archive and a server: it streams.
+    pub standby_streams: Option<bool>,
+    /// For such a standby: what a promotion would lose.
+    pub standby_seconds_at_risk: Option<u32>,
     /// The WAL that the hosted source of a migration keeps for it.
     pub migration_source_wal_bytes: Option<i64>,
     /// The condition FailoverBlocked is True.
@@ -104,7 +108,7 @@ impl ClusterMetrics {
 /// Name, help and value of a gauge; no value, no line.
 type Figure = (&'static str, &'static str, fn(&ClusterSample) -> Option<i64>);
 
-const FIGURES: [Figure; 13] = [
+const FIGURES: [Figure; 15] = [
     ("pgherd_cluster_ready", "1 when the cluster is Ready", |sample| Some(i64::from(sample.ready))),
     ("pgherd_cluster_primary_available", "1 when the primary takes writes", |sample| {
         sample.primary_available.map(i64::from)
@@ -116,6 +120,16 @@ const FIGURES: [Figure; 13] = [
         "pgherd_cluster_standby_reached_timestamp_seconds",
         "The time of the last commit that a standby has replayed",
         |sample| sample.standby_reached_at,
+    ),
+    (
+        "pgherd_cluster_standby_streaming",
+        "1 when a standby streams from its source, and 0 when it has fallen back to the archive",
+        |sample| sample.standby_streams.map(i64::from),
+    ),
+    (
+        "pgherd_cluster_standby_seconds_at_risk",
+        "The most seconds of commits that the promotion of a streaming standby would lose",
+        |sample| sample.standby_seconds_at_risk.map(i64::from),
     ),
     ("pgherd_cluster_migration_source_wal_bytes", "The WAL that a hosted source keeps for a migration", |sample| {
         sample.migration_source_wal_bytes

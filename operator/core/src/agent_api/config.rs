@@ -298,6 +298,12 @@ impl InstanceConfig {
         self.standby.as_ref()?.server.as_ref()
     }
 
+    /// Set while the cluster is the standby of an archive, and also streams from its source.
+    #[must_use]
+    pub fn stream_secret_dir(&self) -> Option<&str> {
+        self.standby.as_ref()?.stream_secret_dir.as_deref()
+    }
+
     /// What the agent may spend on the object store in a container with `memory_limit`. An instance without a limit keeps to the memory
     /// that it asks for, as PostgreSQL's settings do.
     #[must_use]

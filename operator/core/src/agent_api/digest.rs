@@ -13,6 +13,8 @@ use crate::postgres::lsn::Lsn;
 pub const HEARTBEAT: Duration = Duration::from_secs(10);
 /// The free room of a volume counts in so many steps.
 const VOLUME_STEPS: u64 = 20;
+/// What a standby's promotion would lose counts in steps of so many seconds.
+const RISK_STEP_SECONDS: u32 = 10;
 
 impl InstanceStatus {
     /// A hash of everything but the figures that move while all is well. Only digests of one process can be compared.
@@ -36,6 +38,9 @@ impl InstanceStatus {
         steady.health.lag = steady.health.lag.map(ReplicaLag::coarse);
         steady.health.outside_replica = steady.health.outside_replica.map(super::OutsideReplicaReport::coarse);
         steady.health.stopped_ms = None;
+        if let Some(stream) = steady.follower.as_mut().and_then(|follower| follower.stream.as_mut()) {
+            stream.seconds_at_risk /= RISK_STEP_SECONDS;
+        }
         let archive = &mut steady.archive;
         archive.last_archived.iter_mut().for_each(String::clear);
         (archive.last_archived_lsn, archive.last_archived_at_ms) = (None, None);

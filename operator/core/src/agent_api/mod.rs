@@ -67,8 +67,8 @@ pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRecord, ScriptRepe
 pub use slots::SlotState;
 pub use slowness::{SlowPart, Slowness};
 pub use standby::{
-    Demand, FollowerStage, FollowerStatus, Reached, Readiness, SourceServerConfig, StandbyConfig, TokenFate, Trouble,
-    TroubleKind, Verdict,
+    Demand, FollowerStage, FollowerStatus, Reached, Readiness, SourceServerConfig, StandbyConfig, StreamReport,
+    TokenFate, Trouble, TroubleKind, Verdict,
 };
 pub use status::{
     AppliedQuorum, CopyProgress, DivergentTail, InstanceStatus, Phase, PlainRefusals, Receiver, SourceReport, Standby,

@@ -18,6 +18,9 @@ pub struct StandbyConfig {
     /// The source is a running server instead of an archive. The bootstrap is `Initdb` then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<SourceServerConfig>,
+    /// The standby of an archive also streams from the source. This is the folder with `uri` and `ca.crt`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream_secret_dir: Option<String>,
 }
 
 /// What a follower needs to know about a running source.
@@ -76,6 +79,23 @@ pub struct FollowerStatus {
     /// What it has found in its copy of a source server. None until it has looked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub readiness: Option<Readiness>,
+    /// Only where the standby names both an archive and a server.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<StreamReport>,
+    /// Says which folders on its volume have commits that the source has discarded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_commits: Option<String>,
+}
+
+/// How a follower with both ways gets its WAL.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StreamReport {
+    /// Why it follows the archive. None while it streams.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
+    /// A promotion would lose the commits of at most so many whole seconds.
+    pub seconds_at_risk: u32,
 }
 
 /// What a promotion would change. Each entry of the lists is a sentence.

@@ -6,6 +6,7 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::{
             BACKUP_HEALTHY, COMMITS_SPAN_ZONES, POOLER_SECURE, PRIMARY_PLACED, RESOURCES_REQUESTED, SCHEDULES_HEALTHY,
+            STANDBY,
         },
         postgres_cluster::{MemberIncident, MemberStatus},
         shared::Condition,
@@ -28,6 +29,7 @@ pub(super) fn find_hints(cluster: &Cluster, now: &Zoned) -> Vec<Trouble> {
         cluster.condition(POOLER_SECURE, "False"),
         cluster.condition(PRIMARY_PLACED, "False"),
         cluster.condition(COMMITS_SPAN_ZONES, "False"),
+        cluster.condition(STANDBY, "True").filter(|standby| standby.reason == Reason::OnArchive),
         find_missing_store(cluster),
         cluster.condition(RESOURCES_REQUESTED, "False"),
     ];

@@ -3,7 +3,10 @@
 use jiff::Zoned;
 use pgherd_crds::{
     Reason,
-    v1alpha1::conditions::{ARCHIVING, READY, READY_TO_TAKE_OVER},
+    v1alpha1::{
+        conditions::{ARCHIVING, READY, READY_TO_TAKE_OVER},
+        postgres_cluster::StandbyWay,
+    },
 };
 
 use super::{
@@ -34,6 +37,7 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
         ("PostgreSQL", describe_server(cluster)),
         ("last backup", describe_last_backup(cluster, &style.now)),
         ("reached", describe_progress(cluster, &style.now).filter(|_| is_standby(cluster))),
+        ("follows", describe_way(cluster)),
         ("lag", cluster.standby().lag_bytes.map(|bytes| format!("{} of WAL", size(bytes)))),
         ("take-over", describe_readiness(cluster)),
         ("clients", moving_in::describe_clients(cluster)),
@@ -101,6 +105,20 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
 pub(crate) fn describe_progress(cluster: &Cluster, now: &Zoned) -> Option<String> {
     let reached = cluster.standby().reached_time.time()?;
     Some(format!("all commits up to {} ({} ago)", time::second(reached, now), time::span(time::age(reached, now))))
+}
+
+/// Only for a standby that names both an archive and a server.
+fn describe_way(cluster: &Cluster) -> Option<String> {
+    let standby = cluster.standby();
+    let risk = match standby.seconds_at_risk? {
+        0 => "less than a second".to_owned(),
+        seconds => format!("up to {} s", seconds.saturating_add(1)),
+    };
+    let way = match standby.via.as_ref()? {
+        StandbyWay::Stream => "the stream",
+        _ => "only the archive",
+    };
+    Some(format!("{way}. A promotion would lose {risk} of commits."))
 }
 
 fn describe_moved_writes(cluster: &Cluster) -> Option<String> {

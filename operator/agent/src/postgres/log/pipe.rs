@@ -178,8 +178,9 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_whole_record_that_names_the_same_position_again_is_left_out() {
-        let waits = |position| format!("LOG:  {WAITING}{position}\n");
+    async fn only_a_whole_record_that_names_the_same_segment_again_is_left_out() {
+        let waits = |segment| format!("LOG:  {WAITING}0/{segment}000078\n");
+        let ends = |position| format!("LOG:  invalid record length at 0/{position}: expected at least 24, got 0\n");
         let texts = [
             waits(3),
             waits(3),
@@ -188,8 +189,10 @@ mod tests {
             "10:00 ".to_owned(),
             waits(4),
             waits(4),
+            ends(4_000_100),
+            ends(4_000_900),
         ];
-        let kept = [0, 2, 3, 4, 5].map(|index| texts[index].as_str()).concat();
+        let kept = [0, 2, 3, 4, 5, 7].map(|index| texts[index].as_str()).concat();
         assert_eq!(pass(&texts, PIECE, QUEUE_BYTES).await.0, kept);
     }
 }

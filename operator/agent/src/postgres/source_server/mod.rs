@@ -10,21 +10,15 @@ use std::{fs, io, path::Path, time::Duration};
 use futures::future::join_all;
 use pgherd_backup::replication::{ConnectOptions, ReplicationClient, ReplicationError, SystemIdentity};
 use pgherd_core::{
-    agent_api::{ServerAccess, SourceServerConfig},
-    cluster::standby::shutdown_proof::HostState,
-    moving::ssl_mode::SslMode,
-    postgres::session_settings::render_options,
-    text_file,
+    agent_api::ServerAccess, cluster::standby::shutdown_proof::HostState, moving::ssl_mode::SslMode,
+    postgres::session_settings::render_options, text_file,
 };
 use tokio::time::timeout;
 use tokio_postgres::config::TargetSessionAttrs;
 
 pub use self::error::SourceError;
 use super::remote::{Remote, keep_secret, split_tls};
-use crate::base::{
-    causes::describe_chain,
-    layout::{Layout, slot_name},
-};
+use crate::base::{causes::describe_chain, layout::Layout};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Clients wait while the hosts of a stopped source are asked.
@@ -50,12 +44,13 @@ struct Answer {
 }
 
 impl SourceServer {
-    pub(crate) fn read(config: &SourceServerConfig, layout: &Layout, pod: &str) -> Result<Self, SourceError> {
-        let (secret, folder) = (Path::new(&config.secret_dir), layout.run.join("source-server"));
+    /// Its sessions have `name` as their `application_name`.
+    pub(crate) fn read(secret_dir: &str, layout: &Layout, name: &str) -> Result<Self, SourceError> {
+        let (secret, folder) = (Path::new(secret_dir), layout.run.join("source-server"));
         let uri = read_key(secret, "uri")?
             .ok_or_else(|| SourceError::Secret("it does not exist, or lacks the key uri".to_owned()))?;
         let access = ServerAccess { uri, ca: read_key(secret, "ca.crt")? };
-        Self::of_access(access, &folder, &slot_name(pod))
+        Self::of_access(access, &folder, name)
     }
 
     /// Keeps the secrets in `folder`. Its sessions have `name` as their `application_name`.

@@ -65,6 +65,8 @@ struct State {
     has_news: bool,
     /// The store has said that it lacks a segment, since [`Feed::ask_again`].
     has_missed: bool,
+    /// The source's server sends all WAL that the archive could have.
+    is_streamed: bool,
 }
 
 impl Feed {
@@ -98,6 +100,14 @@ impl Feed {
     pub fn ask_again(&self) {
         let mut state = self.lock();
         (state.absent, state.has_missed, state.idle_since) = Default::default();
+    }
+
+    /// While the WAL is streamed, the store is not asked, so a slow store does not hold up the replay.
+    pub(crate) fn set_streamed(&self, is_streamed: bool) {
+        let mut state = self.lock();
+        if std::mem::replace(&mut state.is_streamed, is_streamed) != is_streamed {
+            (state.absent, state.failure, state.idle_since) = Default::default();
+        }
     }
 
     /// Asks the store as often as for a busy source.
@@ -154,7 +164,7 @@ impl Feed {
         state.absent.retain(|_, at| at.elapsed() < pause);
         let was_brought = state.brought.as_ref().is_some_and(|(to, brought)| *to == generation && brought == name);
         let has_failed = state.failure.as_ref().is_some_and(|(at, _)| at.elapsed() < FAILED_FOR);
-        (was_brought || has_failed || state.absent.contains_key(name)).then_some(Answer::Absent)
+        (state.is_streamed || was_brought || has_failed || state.absent.contains_key(name)).then_some(Answer::Absent)
     }
 
     pub(crate) fn note_timeline(&self, timeline: TimelineId) {

@@ -124,6 +124,7 @@ fn keep(agent: &Agent, system_id: &str, last: &LastWal) -> Result<(), StepError>
         reached: Reached { timeline: end.history.timeline, lsn: end.lsn, time: observe_time(agent, last) },
         handover: None,
         shutdown: None,
+        discarded_after: None,
     };
     followed.write(pgdata)?;
     mark(&agent.layout, Purpose::Follow)?;

@@ -165,6 +165,7 @@ async fn download(
         reached: Reached { timeline: backup.timeline, lsn: backup.stop_lsn, time },
         handover: None,
         shutdown: None,
+        discarded_after: None,
     };
     followed.write(&folder)?;
     Ok((bytes, hold))

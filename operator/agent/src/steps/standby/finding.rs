@@ -14,16 +14,16 @@ pub(super) struct Finding {
     pub(super) trouble: Option<Trouble>,
     /// Why the data must be replaced by a new copy.
     pub(super) outdated: Option<String>,
-    /// The source has discarded some of this data on purpose.
-    pub(super) is_abandoned: bool,
+    /// The source has discarded this data's WAL after this position.
+    pub(super) fork: Option<Lsn>,
 }
 
 pub(super) fn describe(course: Course, look: &SourceScan, reached: &Reached) -> Finding {
     let outline = &look.outline;
     let name = |start: Lsn| name_archived(outline, outline.segment_of(start));
     let trouble = |kind, message| Finding { trouble: Some(Trouble { kind, message }), ..Finding::default() };
-    let is_abandoned = matches!(course, Course::Abandoned(_));
-    let outdated = |why| Finding { trouble: None, outdated: Some(why), is_abandoned };
+    let fork = if let Course::Abandoned(fork) = course { Some(fork) } else { None };
+    let outdated = |why| Finding { trouble: None, outdated: Some(why), fork };
     match (course, look.successor.as_ref().filter(|(_, since)| *since > reached.time)) {
         (Course::Abandoned(fork), _) => outdated(format!(
             "the source has abandoned the WAL after {fork}, which this instance has replayed, and goes on with timeline {}",

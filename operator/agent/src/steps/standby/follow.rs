@@ -6,6 +6,7 @@ use pgherd_backup::recovery_plan::SourceScan;
 use pgherd_core::{
     agent_api::{Demand, FollowerStage, Phase, Reached, Trouble, TroubleKind, Verdict},
     cluster::standby::following::{Course, Standstill, decide_following},
+    postgres::lsn::Lsn,
 };
 use tokio::time::Instant;
 
@@ -18,6 +19,7 @@ use super::{
     locate_source,
     record::Followed,
     source_server,
+    stream::{self, discarded},
 };
 use crate::{
     base::causes::describe_chain,
@@ -56,7 +58,7 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
         (None, _) => None,
         (Some(_), Err(error)) => Some(Verdict::Pending(describe_chain(error))),
         // Discarded data is promoted only when nothing else is left.
-        (Some(_), Ok(found)) if found.is_abandoned && watch.failed_copy.is_none() => Some(Verdict::Pending(
+        (Some(_), Ok(found)) if found.fork.is_some() && watch.failed_copy.is_none() => Some(Verdict::Pending(
             "the source has discarded the standby's newest data, so a new copy is made first".to_owned(),
         )),
         (Some(demand), Ok(_)) => Some(judge(agent, &mut followed, &mut watch, demand).await?),
@@ -67,17 +69,20 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     let is_met = verdict == Some(Verdict::Met);
     // The source has stopped, so nobody can write until the replay has reached its last record.
     let has_token = matches!(&demand, Some(Demand::Handover(token)) if followed.handover.as_ref() == Some(token));
+    if has_token {
+        stream::held::release_all(agent, &followed).await;
+    }
     if !is_met && (has_token || matches!((&demand, &verdict), (Some(Demand::Shutdown(_)), Some(Verdict::Pending(_))))) {
         hurry_replay(agent).await;
     }
     agent.board.update(|status| status.follower.get_or_insert_default().answer = demand.zip(verdict));
-    let Finding { trouble, outdated, is_abandoned } = found?;
+    let Finding { trouble, outdated, fork } = found?;
     match outdated {
         Some(_) if is_met => {}
         Some(_) if agent.config().source_server().is_some() => {
             show_trouble(agent, Some(SourceError::Promoted.to_trouble()))
         }
-        Some(why) => replace(agent, &followed, &mut watch, &why, is_abandoned).await,
+        Some(why) => replace(agent, &mut followed, &mut watch, &why, fork).await,
         None => {
             watch.failed_copy = None;
             show_trouble(agent, trouble);
@@ -104,12 +109,18 @@ pub(super) async fn hurry_replay(agent: &Agent) {
 }
 
 /// Makes a new copy, unless one has failed a short time ago. The old data stays if it fails.
-async fn replace(agent: &Agent, followed: &Followed, watch: &mut SourceWatch, why: &str, is_abandoned: bool) {
+async fn replace(agent: &Agent, followed: &mut Followed, watch: &mut SourceWatch, why: &str, fork: Option<Lsn>) {
     if watch.failed_copy.as_ref().is_none_or(|(again_at, _)| Instant::now() >= *again_at) {
         let message = format!("{why}, so it makes a new copy");
         show_trouble(agent, Some(Trouble { kind: TroubleKind::CopyingAnew, message }));
-        let reached = Some(followed.reached.time).filter(|_| !is_abandoned);
-        let Err(error) = Box::pin(copy_anew(agent, &followed.system_id, why, reached)).await else {
+        let reached = Some(followed.reached.time).filter(|_| fork.is_none());
+        let copy = async {
+            if let Some(fork) = fork {
+                discarded::note_fork(agent, followed, fork).await?;
+            }
+            copy_anew(agent, &followed.system_id, why, reached).await
+        };
+        let Err(error) = Box::pin(copy).await else {
             *watch = SourceWatch::default();
             return;
         };
@@ -184,6 +195,8 @@ pub(super) async fn advance(
     // WAL is fetched only after a first look, so that a follower which was away does not replay what the source has abandoned since.
     let source = RecoverySource { location: location.clone(), history: Some(followed.history.clone()), planned: None };
     agent.archive.feed.set_source(watch.found(&location).map(|_| source));
+    stream::direct(agent, followed, watch.found(&location).map(|_| &location));
+    discarded::show_kept(agent)?;
     // Clients wait while a token is checked.
     if watch.begin_if_due(&location, interval, has_suspicion) && watch.collect(QUICK_LOOK).await {
         agent.wake.notify_one();
@@ -238,6 +251,7 @@ pub(super) async fn start_server(agent: &Agent, role: Role) -> Result<(), StepEr
 
 pub(super) async fn stop_server(agent: &Agent) {
     agent.archive.feed.set_source(None);
+    agent.source_stream.forget().await;
     agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
     status::show_silence(&agent.board);

@@ -13,6 +13,7 @@ mod own_end;
 mod promoted;
 pub mod record;
 pub mod source_server;
+pub mod stream;
 pub mod take_over;
 pub mod token;
 

@@ -17,7 +17,7 @@ use super::{
     follow::{advance, hurry_replay, leave_history, start_server},
     histories::note_promotion,
     record::Followed,
-    source_server,
+    source_server, stream,
     token::use_token,
 };
 use crate::{
@@ -67,6 +67,7 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
     if followed.stage == FollowerStage::Following {
         if matches!(demand, Demand::Reached(_)) && agent.config().source_server().is_none() {
             replay_the_rest(agent, &mut followed, &mut watch).await?;
+            stream::held::replay_all(agent, &mut followed).await?;
             watch.look_for_break(followed.reached.lsn, STORE_TIMEOUT).await;
             if watch.find_break(followed.reached.lsn).is_some() {
                 require_met(agent, &mut followed, &mut watch, &demand).await?;
@@ -157,6 +158,7 @@ fn describe_unreplayed(followed: &Followed, watch: &SourceWatch) -> Option<Strin
 async fn end_recovery(agent: &Agent, register: &Register, followed: &Followed) -> Result<(), StepError> {
     let (server, role) = (&agent.server, Role::Following { admits_clients: false, conninfo: String::new() });
     agent.archive.feed.set_source(None);
+    agent.source_stream.forget().await;
     if server.postgres.state().await != ProcessState::Running {
         start_server(agent, role).await?;
     } else if server.role().as_ref() != Some(&role) {

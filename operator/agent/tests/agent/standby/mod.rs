@@ -10,3 +10,4 @@ mod of_server;
 mod old_manifests;
 mod promotion;
 mod site;
+mod streaming;

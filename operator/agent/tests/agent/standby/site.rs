@@ -1,8 +1,12 @@
 //! A source and its standby, each with an object store of its own.
 
-use std::sync::Arc;
+use std::{fs, sync::Arc, time::Duration};
 
-use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister, postgres::sql::Session};
+use pgherd_agent::{
+    archive::store_access::own_location,
+    lease::store::MemoryRegister,
+    postgres::{process::StopMode, sql::Session},
+};
 use pgherd_core::{
     agent_api::{
         Bootstrap, Demand, FollowerStatus, InstanceStatus, Phase, Reached, RecoveryTarget, StandbyConfig, Verdict,
@@ -102,6 +106,21 @@ impl Site {
         }
     }
 
+    /// Promotes one of the instances, and returns it.
+    pub(super) async fn take_over<'a>(&mut self, instances: &[&'a Instance], demand: Demand) -> &'a Instance {
+        self.demand(instances, demand);
+        let primary = instances[self.choose(instances).await];
+        self.record(primary, instances).await;
+        primary
+    }
+
+    /// Changes the Secret of `connectionSecretRef`.
+    pub(super) fn set_key(&self, key: &str, text: &str) {
+        let secret = self.cluster.root.path();
+        fs::write(secret.join("next"), text).unwrap();
+        fs::rename(secret.join("next"), secret.join(key)).unwrap();
+    }
+
     pub(super) fn start(&self, ordinal: u32) -> Instance {
         self.cluster.start(&format!("c-{ordinal}"), &format!("uid-{ordinal}"))
     }
@@ -150,8 +169,16 @@ pub(super) async fn wait_verdict(instance: &Instance, check: impl Fn(&Verdict) -
     wait_for(instance, "judged", has_judged).await;
 }
 
+/// Ends the agent and its PostgreSQL as a lost node does.
+pub(super) async fn kill(instance: Instance) {
+    instance.task.abort();
+    instance.agent.server.postgres.kill();
+    assert!(instance.task.await.unwrap_err().is_cancelled());
+    instance.agent.server.postgres.stop(StopMode::Immediate, Duration::ZERO).await;
+}
+
 /// The folders beside the data directory that pgherd never deletes.
 pub(super) fn count_former(instance: &Instance) -> usize {
-    let entries = std::fs::read_dir(&instance.agent.layout.volume).unwrap().flatten();
+    let entries = fs::read_dir(&instance.agent.layout.volume).unwrap().flatten();
     entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("pgdata.former-")).count()
 }

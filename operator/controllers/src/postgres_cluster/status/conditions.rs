@@ -182,7 +182,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
 fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iterator<Item = Draft> {
     let warnings = [
         revival::sole_writer(input).or_else(|| former_server::former_server_writes(input)),
-        lost_commits::history_complete(input),
+        lost_commits::history_complete(input).or_else(|| standby::kept_commits(input)),
         data_intact(input, members),
         changes_proceed(input),
         current::agents_supported(input),

@@ -5,7 +5,7 @@ use pgherd_crds::{
     PostgresClusterStatus, Reason,
     v1alpha1::{
         conditions::{BACKUP_HEALTHY, BACKUPS_KEPT, FAILOVER_BLOCKED, PRIMARY_AVAILABLE, READY, STANDBY, WAITS},
-        postgres_cluster::StandbyPhase,
+        postgres_cluster::{StandbyPhase, StandbyWay},
     },
 };
 
@@ -44,6 +44,8 @@ pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> C
         primary_available: (!is_standby).then(|| is(PRIMARY_AVAILABLE)),
         standby_following: is_standby.then(|| is(STANDBY)),
         standby_reached_at: reached_at.filter(|_| is_standby).map(Timestamp::as_second),
+        standby_streams: status.standby.as_ref().and_then(|it| it.via.as_ref()).map(|via| *via == StandbyWay::Stream),
+        standby_seconds_at_risk: status.standby.as_ref().and_then(|standby| standby.seconds_at_risk),
         migration_source_wal_bytes: status.migration.as_ref().and_then(|migration| migration.source_wal_bytes),
         failover_blocked: is(FAILOVER_BLOCKED),
         synchronous_replicas: status.synchronous.as_ref().map_or(0, |now| now.effective),

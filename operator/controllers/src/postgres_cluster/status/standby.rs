@@ -1,8 +1,10 @@
 //! `status.standby`, `status.handover` and `status.shutdownCheckpoint`.
 
 use jiff::Timestamp;
-use pgherd_core::agent_api::Reached;
-use pgherd_crds::v1alpha1::postgres_cluster::{ClientLockout, FormerServerStatus, StandbyPhase, StandbyStatus};
+use pgherd_core::agent_api::{Reached, StreamReport};
+use pgherd_crds::v1alpha1::postgres_cluster::{
+    ClientLockout, FormerServerStatus, StandbyPhase, StandbyStatus, StandbyWay,
+};
 
 use super::{input::StatusInput, way_back::build_way_back};
 use crate::postgres_cluster::decide::{retirement::find_token, standby::name_first_backup};
@@ -20,6 +22,8 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
         return Some(StandbyStatus {
             phase: StandbyPhase::Promoted,
             backup,
+            via: None,
+            seconds_at_risk: None,
             lag_bytes: None,
             differences: Vec::new(),
             lockouts: Vec::new(),
@@ -42,9 +46,15 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
         let all = lockouts.chain(&found.differences).chain(wanted_back.flat_map(|way| &way.obstacles));
         known.differences = all.cloned().collect();
     }
-    if source_lsn.is_some() && is_recent(&known, input.now.wall) {
+    let stream = find_best_stream(input).filter(|_| known.phase == StandbyPhase::Following);
+    let via = stream.map(|(_, it)| if it.obstacle.is_none() { StandbyWay::Stream } else { StandbyWay::Archive });
+    let has_demand = input.cluster.standby.as_ref().is_some_and(|standby| standby.promote.is_some());
+    let still_streams = (source_lsn.is_some() && known.lag_bytes.is_some())
+        || (via == Some(StandbyWay::Stream) && via == known.via && !has_demand);
+    if still_streams && is_recent(&known, input.now.wall) {
         return Some(known);
     }
+    (known.via, known.seconds_at_risk) = (via, stream.map(|(_, it)| it.seconds_at_risk));
     let is_behind = |it: &Reached| known.reached_lsn.as_ref().and_then(|lsn| lsn.parse().ok()) > Some(it.lsn);
     let furthest = reached
         .max_by_key(|(it, _)| (it.timeline, it.lsn))
@@ -63,6 +73,13 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
     })
 }
 
+/// The pod that a promotion would lose least with, and its report.
+pub(super) fn find_best_stream<'a>(input: &StatusInput<'a>) -> Option<(&'a str, &'a StreamReport)> {
+    let pods = input.observed.pods.iter();
+    let reports = pods.filter_map(|pod| Some((pod.name.as_str(), pod.status()?.follower.as_ref()?.stream.as_ref()?)));
+    reports.min_by_key(|(_, report)| (report.obstacle.is_some(), report.seconds_at_risk))
+}
+
 pub(super) fn list_lockouts(input: &StatusInput<'_>) -> Vec<ClientLockout> {
     let published = input.cluster.status.standby.as_ref().map(|standby| &standby.lockouts);
     input.source.lockouts.as_ref().or(published).cloned().unwrap_or_default()
@@ -77,7 +94,7 @@ pub(super) fn find_former_server(input: &StatusInput<'_>) -> Option<FormerServer
 /// A standby that streams advances all the time, which is not worth a write in each round.
 fn is_recent(known: &StandbyStatus, now: Timestamp) -> bool {
     let time = known.reached_time.as_ref().and_then(|time| time.parse().ok());
-    known.lag_bytes.is_some() && time.is_some_and(|time| now.duration_since(time).as_secs().abs() < RENEW_AFTER_SECONDS)
+    time.is_some_and(|time| now.duration_since(time).as_secs().abs() < RENEW_AFTER_SECONDS)
 }
 
 pub(super) fn build_handover(input: &StatusInput<'_>) -> Option<String> {

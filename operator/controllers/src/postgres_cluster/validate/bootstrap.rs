@@ -66,7 +66,9 @@ fn validate_recovery(
     }
     if recovery.from.connection_secret_ref.is_some() {
         check_server(cluster, &recovery.from, problems);
-        return (Bootstrap::Initdb, None);
+        if recovery.from.object_store.is_none() {
+            return (Bootstrap::Initdb, None);
+        }
     }
     let timeline = recovery.timeline.map(TimelineId);
     if timeline.is_some() && recovery.from.archive.is_some() {
@@ -92,8 +94,12 @@ fn check_server(cluster: &PostgresCluster, from: &RecoverySource, problems: &mut
     if !cluster.is_standby() {
         problems.add(&field, "needs target.standby: the cluster follows that server until you promote it");
     }
-    if from.object_store.is_some() || from.cluster.is_some() || from.system_id.is_some() || from.encryption.is_some() {
-        problems.add(&field, "names a running server: remove all other fields of from");
+    if from.object_store.is_none() && (from.cluster.is_some() || from.system_id.is_some() || from.encryption.is_some())
+    {
+        problems.add(
+            &field,
+            "names a running server: add from.objectStore with its archive, or remove all other fields of from",
+        );
     }
 }
 

@@ -71,8 +71,10 @@ pub struct ValidatedCluster {
     pub parallelism: Option<u32>,
     /// Where the first data directory is restored from; none once the cluster was bootstrapped.
     pub recovery_store: Option<ValidatedStore>,
-    /// `spec.bootstrap.recovery.from.connectionSecretRef`.
+    /// `spec.bootstrap.recovery.from.connectionSecretRef`, if that server is the only source.
     pub source_server_secret: Option<String>,
+    /// The same, if the source's archive is named beside it.
+    pub stream_secret: Option<String>,
     /// Which copy a new replica is built from.
     pub replica_source: ReplicaSource,
     /// Where the first data directory comes from.

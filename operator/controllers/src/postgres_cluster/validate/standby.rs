@@ -62,12 +62,15 @@ pub(super) fn validate_standby(cluster: &PostgresCluster, problems: &mut Problem
                 .add(format!("{FIELD}.promote.handover"), "is for the standby of an archive: set controlData instead");
         }
         (Some(Demand::Shutdown(_)), None) => {
-            problems
-                .add(format!("{FIELD}.promote.controlData"), "needs from.connectionSecretRef: set handover instead");
+            problems.add(
+                format!("{FIELD}.promote.controlData"),
+                "is for the standby of a server without an archive: set handover instead",
+            );
         }
         _ => {}
     }
-    Some(StandbyConfig { promote, server })
+    let stream_secret_dir = spec.stream_secret().map(|_| paths::SOURCE_SERVER.to_owned());
+    Some(StandbyConfig { promote, server, stream_secret_dir })
 }
 
 /// The fields that a standby has, and that take effect only after its promotion.
@@ -141,6 +144,18 @@ mod tests {
         assert_eq!(promote, Some(Demand::Reached("2026-12-26T14:03:10Z".parse().unwrap())));
         let refused = validate(&standby("{promote: {handover: pgherd1-AAAA}}")).unwrap_err().to_string();
         assert!(refused.contains("promote.handover: this is not a complete token"), "{refused}");
+    }
+
+    #[test]
+    fn a_server_beside_an_archive_leaves_the_archive_in_charge() {
+        let mut object = cluster(&standby("{}"));
+        let from = &mut object.spec.bootstrap.as_mut().unwrap().recovery.as_mut().unwrap().from;
+        from.connection_secret_ref = serde_json::from_value(serde_json::json!({"name": "south"})).unwrap();
+        let both = validate_cluster(&object, &References::default(), &images()).unwrap();
+        assert_eq!(both.bootstrap, validated(&standby("{}")).bootstrap);
+        assert_eq!((both.source_server_secret, both.stream_secret.as_deref()), (None, Some("south")));
+        let config = both.standby.unwrap();
+        assert_eq!((config.server, config.stream_secret_dir.as_deref()), (None, Some(paths::SOURCE_SERVER)));
     }
 
     #[test]

@@ -9,3 +9,4 @@ pub mod outside_replica;
 pub mod plain_rules;
 pub mod server;
 pub mod shutdown_proof;
+pub mod stream;

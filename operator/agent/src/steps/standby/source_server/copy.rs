@@ -172,6 +172,7 @@ async fn fill_incoming(
         reached: Reached { timeline, lsn: stop_lsn, time },
         handover: None,
         shutdown: None,
+        discarded_after: None,
     };
     followed.write(&folder)?;
     Ok(SourceReport {

@@ -23,6 +23,7 @@ use pgherd_core::agent_api::{Trouble, TroubleKind};
 
 use super::follow::show_trouble;
 use crate::{
+    base::layout::slot_name,
     postgres::{
         source_server::{SourceError, SourceServer},
         sql::SqlError,
@@ -53,7 +54,7 @@ pub enum QuestionError {
 fn read_server(agent: &Agent) -> Result<SourceServer, SourceError> {
     let config = agent.config();
     let server = config.source_server().ok_or_else(|| SourceError::Secret("the spec no longer names it".to_owned()))?;
-    SourceServer::read(server, &agent.layout, &agent.identity.pod)
+    SourceServer::read(&server.secret_dir, &agent.layout, &slot_name(&agent.identity.pod))
 }
 
 /// Never returns in any other cluster.

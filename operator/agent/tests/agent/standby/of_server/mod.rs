@@ -10,9 +10,8 @@ mod proof;
 mod readiness;
 mod way_back;
 
-use std::{fs, path::Path, time::Duration};
+use std::{fs, path::Path};
 
-use pgherd_agent::postgres::process::StopMode;
 use pgherd_core::{
     agent_api::{Demand, Phase, SourceServerConfig, StandbyConfig, TroubleKind},
     cluster::register::Register,
@@ -20,7 +19,7 @@ use pgherd_core::{
 };
 use pgherd_test_kit::postgres::{program, run};
 
-use super::site::{Site, follower};
+use super::site::{Site, follower, kill};
 use crate::support::{Instance, takeover::wait_for};
 
 const PASSWORD: &str = "it's:a@secret";
@@ -37,7 +36,7 @@ impl Site {
         let secret_dir = site.cluster.root.path().display().to_string();
         let server =
             SourceServerConfig { secret_dir, generated_passwords: vec!["app".to_owned()], accepted_sort_order: None };
-        site.cluster.config.standby = Some(StandbyConfig { promote: None, server: Some(server) });
+        site.cluster.config.standby = Some(StandbyConfig { server: Some(server), ..StandbyConfig::default() });
         site.set_key("ca.crt", &fs::read_to_string(certificates.join("ca.crt")).unwrap());
         site.set_ports(ports);
         site
@@ -46,20 +45,6 @@ impl Site {
     fn set_ports(&self, ports: &[u16]) {
         let hosts: Vec<String> = ports.iter().map(|port| format!("localhost:{port}")).collect();
         self.set_key("uri", &format!("\u{feff}postgresql://{LOGIN}@{}\r\n", hosts.join(",")));
-    }
-
-    fn set_key(&self, key: &str, text: &str) {
-        let secret = self.cluster.root.path();
-        fs::write(secret.join("next"), text).unwrap();
-        fs::rename(secret.join("next"), secret.join(key)).unwrap();
-    }
-
-    /// Promotes one of the instances, and returns it.
-    async fn take_over<'a>(&mut self, instances: &[&'a Instance], demand: Demand) -> &'a Instance {
-        self.demand(instances, demand);
-        let primary = instances[self.choose(instances).await];
-        self.record(primary, instances).await;
-        primary
     }
 }
 
@@ -92,12 +77,4 @@ async fn wait_trouble(instance: &Instance, kind: TroubleKind, words: &str) {
     .await;
     let shown = format!("{status:?}");
     assert!(["a@secret", "a%40secret", "wrong-secret"].iter().all(|password| !shown.contains(password)), "{shown}");
-}
-
-/// Ends the agent and its PostgreSQL as a lost node does.
-async fn kill(instance: Instance) {
-    instance.task.abort();
-    instance.agent.server.postgres.kill();
-    assert!(instance.task.await.unwrap_err().is_cancelled());
-    instance.agent.server.postgres.stop(StopMode::Immediate, Duration::ZERO).await;
 }

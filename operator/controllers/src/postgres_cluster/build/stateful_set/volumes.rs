@@ -45,7 +45,8 @@ pub fn list_files(cluster: &ValidatedCluster) -> Files {
             files.add_store(mounts, store.secrets());
         }
     }
-    if let Some(secret) = cluster.source_server_secret.as_ref().filter(|_| cluster.standby.is_some()) {
+    let server_secret = cluster.source_server_secret.as_ref().or(cluster.stream_secret.as_ref());
+    if let Some(secret) = server_secret.filter(|_| cluster.standby.is_some()) {
         files.add_secret(SOURCE_SERVER, SecretFiles::optional(secret, &["uri", "ca.crt"]), paths::SOURCE_SERVER);
     }
     for script in cluster.scripts.iter().filter(|script| script.is_for_copies() && cluster.recovery_store.is_some()) {

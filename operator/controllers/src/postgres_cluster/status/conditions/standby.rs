@@ -7,7 +7,7 @@ use pgherd_crds::{
     Reason,
     v1alpha1::{
         conditions::{
-            ARCHIVING, BACKUP_HEALTHY, CLIENTS_ADMITTED, INSTANCES_CURRENT, PRIMARY_AVAILABLE, READY,
+            ARCHIVING, BACKUP_HEALTHY, CLIENTS_ADMITTED, HISTORY_COMPLETE, INSTANCES_CURRENT, PRIMARY_AVAILABLE, READY,
             READY_TO_TAKE_OVER, REPLICAS_READY, STANDBY,
         },
         postgres_cluster::{ClientLockout, MemberStatus, StandbyPhase, UpdateStrategy},
@@ -17,7 +17,10 @@ use pgherd_crds::{
 use super::{Draft, StatusInput, Why, name_some, parameters::name_refused, ready::find_pod_problem, why};
 use crate::{
     condition::Status,
-    postgres_cluster::{observe::outdated::is_outdated_follower, status::standby::list_lockouts},
+    postgres_cluster::{
+        observe::outdated::is_outdated_follower,
+        status::standby::{find_best_stream, list_lockouts},
+    },
 };
 
 /// After the source has stopped, clients wait until this WAL is replayed.
@@ -103,7 +106,12 @@ pub(super) fn standby(input: &StatusInput<'_>) -> Draft {
     let mut message = match &input.cluster.bootstrap {
         Bootstrap::Recovery { from, .. } => {
             let store = &from.cluster.store;
-            format!("it follows the archive of {} in {}", from.cluster.cluster, store.url(&store.prefix))
+            let archive = format!("the archive of {} in {}", from.cluster.cluster, store.url(&store.prefix));
+            match find_best_stream(input).map(|(pod, report)| (pod, &report.obstacle)) {
+                None => format!("it follows {archive}"),
+                Some((_, None)) => format!("it streams from its source, with {archive} behind it"),
+                Some((pod, Some(why))) => format!("it follows {archive}, and does not stream. {pod}: {why}"),
+            }
         }
         Bootstrap::Initdb | Bootstrap::Import { .. } => "it streams from its source".to_owned(),
     };
@@ -113,7 +121,17 @@ pub(super) fn standby(input: &StatusInput<'_>) -> Draft {
             input.cluster.awaits_promotion.join(", ")
         ));
     }
-    Draft::new(STANDBY, Status::True, Reason::Following, message)
+    let is_on_archive = find_best_stream(input).is_some_and(|(_, report)| report.obstacle.is_some());
+    Draft::new(STANDBY, Status::True, if is_on_archive { Reason::OnArchive } else { Reason::Following }, message)
+}
+
+/// Only there while an instance keeps commits that the source has discarded.
+pub(super) fn kept_commits(input: &StatusInput<'_>) -> Option<Draft> {
+    let pods = input.observed.pods.iter();
+    let kept = pods.filter_map(|pod| Some((&pod.name, pod.status()?.follower.as_ref()?.kept_commits.as_ref()?)));
+    let messages = Vec::from_iter(kept.map(|(pod, kept)| format!("{pod}: {kept}")));
+    (!messages.is_empty())
+        .then(|| Draft::new(HISTORY_COMPLETE, Status::False, Reason::DiscardedCommitsKept, messages.join("; ")))
 }
 
 /// Only for the standby of a running server. The condition `Standby` reports the troubles of the following.

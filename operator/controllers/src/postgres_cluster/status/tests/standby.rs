@@ -4,12 +4,12 @@ mod moving_in;
 mod revival;
 
 use pgherd_core::{
-    agent_api::{Readiness, ReplicaLag, Trouble, TroubleKind},
+    agent_api::{Readiness, ReplicaLag, StreamReport, Trouble, TroubleKind},
     postgres::lsn::Lsn,
 };
 use pgherd_crds::v1alpha1::{
     conditions::{BACKUP_HEALTHY, READY, READY_TO_TAKE_OVER, STANDBY},
-    postgres_cluster::StandbyPhase,
+    postgres_cluster::{StandbyPhase, StandbyWay},
 };
 
 use super::*;
@@ -39,6 +39,27 @@ fn a_standby_that_follows_is_ready_shows_its_time_and_raises_no_alarm() {
         (sample.primary_available, sample.without_backup_since, sample.standby_following),
         (None, None, Some(true))
     );
+}
+
+#[test]
+fn a_standby_with_both_ways_shows_its_best_instance_and_only_kept_commits_need_the_user() {
+    let mut round = following("{}", &Register::default());
+    assert_eq!(round.status().standby.unwrap().via, None);
+    let mut show = |pod: usize, obstacle: Option<&str>, seconds_at_risk, kept: Option<&str>| {
+        let own = round.observed.pods[pod].answer.as_mut().unwrap().follower.as_mut().unwrap();
+        own.stream = Some(StreamReport { obstacle: obstacle.map(str::to_owned), seconds_at_risk });
+        own.kept_commits = kept.map(str::to_owned);
+        let status = round.status();
+        let sample = sample::build_sample(round.input(&round.observed), &status);
+        let figures = (sample.standby_streams, sample.standby_seconds_at_risk, sample.standby_following);
+        (status.standby.clone().unwrap().via.unwrap(), figures, status)
+    };
+    let (via, figures, status) = show(0, Some("the link is cut"), 41, None);
+    assert_eq!((via, figures, &status.attention), (StandbyWay::Archive, (Some(false), Some(41), Some(true)), &None));
+    assert!(status.condition(STANDBY).unwrap().message.contains("the link is cut"));
+    let (via, figures, status) = show(1, None, 0, Some("pgdata.former-1 has commits"));
+    assert_eq!((via, figures), (StandbyWay::Stream, (Some(true), Some(0), Some(true))));
+    assert_eq!(status.attention.as_deref(), Some("DiscardedCommitsKept"));
 }
 
 #[test]
