@@ -5,14 +5,14 @@ use pgherd_e2e::{
     containers::{self, Kind},
     kubectl::kubectl,
     operators,
-    regions::{NAME, Regions, with_regions},
+    regions::{NAME, Regions, Way, with_regions},
 };
 
 use crate::scene::{Scene, claim};
 
 /// The operators die while the source retires. They die again, together with the chosen follower, while that one is promoted.
 pub(crate) async fn operators_and_holder_killed(scene: &Scene) -> Result<()> {
-    with_regions(&scene.cluster.client, "faults", async |mut regions| {
+    with_regions(&scene.cluster.client, "faults", Way::Archive, async |mut regions| {
         regions.writer.reset_gap().await?;
         let (_, (holder, kills)) = tokio::try_join!(regions.take_over(), kill_at_each_step(&regions))?;
         let gap_ms = regions.writer.wait_progress(50).await?.longest_gap_ms;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, api::PostParams};
+use pgherd_crds::v1alpha1::postgres_cluster::StandbyWay;
 use serde_json::{Value, json};
 
 use crate::{
@@ -27,8 +28,18 @@ pub const INSTANCES: u32 = 2;
 /// A count and a checksum of the ledger's table.
 pub const DIGEST: &str = "SELECT count(*) || ' ' || md5(string_agg(ledger::text, ',' ORDER BY id)) FROM ledger";
 
+/// How the standby gets the WAL of its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Way {
+    /// Only from the object store.
+    Archive,
+    /// From the primary, with the object store behind it.
+    Stream,
+}
+
 /// One of the two sides.
 pub struct Region {
+    way: Way,
     /// Its cluster.
     pub cluster: Cluster,
     /// Where that cluster archives, as `objectStore` in a spec.
@@ -52,9 +63,14 @@ pub struct Regions {
 ///
 /// # Errors
 /// The test's error, or the regions could not be set up.
-pub async fn with_regions(client: &Client, name: &str, test: impl AsyncFnOnce(Regions) -> Result<()>) -> Result<()> {
+pub async fn with_regions(
+    client: &Client,
+    name: &str,
+    way: Way,
+    test: impl AsyncFnOnce(Regions) -> Result<()>,
+) -> Result<()> {
     let [south, north] = ["south", "north"].map(|side| format!("{name}-{side}"));
-    let in_both = async || test(Box::pin(Regions::create(client, &south, &north)).await?).await;
+    let in_both = async || test(Box::pin(Regions::create(client, &south, &north, way)).await?).await;
     with_two_namespaces([&south, &north], in_both).await?;
     for bucket in [&south, &north] {
         mc(&["rb", "--force", &format!("local/{bucket}")]).await?;
@@ -63,7 +79,7 @@ pub async fn with_regions(client: &Client, name: &str, test: impl AsyncFnOnce(Re
 }
 
 impl Regions {
-    async fn create(client: &Client, south: &str, north: &str) -> Result<Self> {
+    async fn create(client: &Client, south: &str, north: &str, way: Way) -> Result<Self> {
         store::await_answer().await?;
         for namespace in [south, north] {
             let bucket = format!("local/{namespace}");
@@ -73,20 +89,25 @@ impl Regions {
             kubectl(namespace, &["create", "secret", "generic", "login", "--from-literal=password=in-both-regions"])
                 .await?;
         }
+        for (own, other) in [(south, north), (north, south)] {
+            let uri =
+                format!("--from-literal=uri=postgresql://standby:in-both-regions@c-rw.{other}.svc?sslmode=require");
+            kubectl(own, &["create", "secret", "generic", "source", &uri]).await?;
+        }
         let proxy = StoreProxy::start(client, south).await?;
         let hosts = [south, north].map(|side| ["c-rw", "c-ro", "*.c-pods"].map(|host| format!("{host}.{side}.svc")));
         put_certificate(client, south, "server", hosts.as_flattened()).await?;
         for secret in ["server", store_faults::NAME] {
             copy_secret(client, secret, south, north).await?;
         }
-        let source = Region::new(client, south, &StoreProxy::object_store_yaml(south, 0))?;
-        let standby = Region::new(client, north, &store::object_store_yaml(0))?;
+        let source = Region::new(client, south, &StoreProxy::object_store_yaml(south, 0), way)?;
+        let standby = Region::new(client, north, &store::object_store_yaml(0), way)?;
 
         source.apply(None).await?;
         source.cluster.wait_ready(INSTANCES).await?;
         run("kubectl", &["pgherd", "backup", NAME, "-n", south, "--timeout=5m"], None).await?;
         standby.apply(Some(&source)).await?;
-        standby.cluster.wait_ready(INSTANCES).await?;
+        standby.wait_following().await?;
         let writer = WriterPod::start_for_two(client, north, NAME, south).await?;
         Ok(Self { source, standby, writer, proxy, returns: 0 })
     }
@@ -113,7 +134,7 @@ impl Regions {
         self.returns += 1;
         self.standby.store["prefix"] = json!(format!("return-{}", self.returns));
         self.standby.apply(Some(&self.source)).await?;
-        self.standby.cluster.wait_ready(INSTANCES).await?;
+        self.standby.wait_following().await?;
         self.source.cluster.wait_ready(INSTANCES).await.map(drop)
     }
 
@@ -162,10 +183,24 @@ impl Regions {
 }
 
 impl Region {
-    fn new(client: &Client, namespace: &str, store_yaml: &str) -> Result<Self> {
+    fn new(client: &Client, namespace: &str, store_yaml: &str, way: Way) -> Result<Self> {
         let mut store = yaml_serde::from_str::<Value>(store_yaml)?["objectStore"].take();
         (store["bucket"], store["prefix"]) = (json!(namespace), json!("first"));
-        Ok(Self { cluster: Cluster::new(client, namespace, NAME), store })
+        Ok(Self { way, cluster: Cluster::new(client, namespace, NAME), store })
+    }
+
+    /// Waits until this standby is Ready, and streams if it is to.
+    ///
+    /// # Errors
+    /// That did not happen in time.
+    pub async fn wait_following(&self) -> Result<()> {
+        self.cluster.wait_ready(INSTANCES).await?;
+        let expected = (self.way == Way::Stream).then_some((Some(StandbyWay::Stream), Some(0))).unwrap_or_default();
+        until("the standby to follow in its way", TIMEOUT, async || {
+            let found = self.cluster.status().await?.standby.unwrap_or_default();
+            Ok(Polled::done_if((found.via.clone(), found.seconds_at_risk) == expected, || format!("{found:?}")))
+        })
+        .await
     }
 
     /// Runs SQL on the primary.
@@ -189,8 +224,16 @@ impl Region {
             "tls": {"secretRef": {"name": "server"}},
             "backup": {"objectStore": self.store},
         });
+        if self.way == Way::Stream {
+            let role = json!({"name": "standby", "replication": true, "passwordSecretRef": {"name": "login"}});
+            spec["roles"].as_array_mut().ok_or("no roles")?.push(role);
+            spec["outsideReplica"] = json!({"role": "standby"});
+        }
         if let Some(source) = source {
-            let from = json!({"cluster": NAME, "objectStore": source.store});
+            let mut from = json!({"cluster": NAME, "objectStore": source.store});
+            if self.way == Way::Stream {
+                from["connectionSecretRef"] = json!({"name": "source"});
+            }
             spec["bootstrap"] = json!({"recovery": {"from": from, "target": {"standby": {}}}});
         }
         let object = json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {"name": NAME}, "spec": spec});

@@ -5,6 +5,7 @@
 
 mod busy;
 mod consumer;
+mod crash_start;
 mod figures;
 mod hosted;
 mod idle;
@@ -91,12 +92,15 @@ async fn main() -> Result<()> {
         (consumer::NAME, consumer::measure(&client, cli.runs).boxed_local()),
         (upgrade::NAME, upgrade::measure(&client).boxed_local()),
         (migration::NAME, migration::measure(&client).boxed_local()),
-        (migration_size::NAME, migration_size::measure(&client).boxed_local()),
+        (migration_size::TABLES, migration_size::measure_tables(&client).boxed_local()),
+        (migration_size::SEQUENCES, migration_size::measure_sequences(&client).boxed_local()),
         (hosted::NAME, hosted::measure(&client).boxed_local()),
         (planned_move::NAME, planned_move::measure(&client).boxed_local()),
+        (planned_move::STREAMING, planned_move::measure_streaming(&client).boxed_local()),
         (restore::NAME, restore::measure(&client).boxed_local()),
         (set_back::NAME, set_back::measure(&client).boxed_local()),
         (replay::NAME, replay::measure(&client, cli.runs).boxed_local()),
+        (crash_start::NAME, crash_start::measure(&client, cli.runs).boxed_local()),
         (reset::NAME, reset::measure(&client).boxed_local()),
         (idle::NAME, idle::measure(&client, cli.runs).boxed_local()),
         (sampling::NAME, sampling::measure(&client, cli.runs).boxed_local()),

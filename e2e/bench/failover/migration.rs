@@ -1,4 +1,5 @@
 //! Databases that move to another major version and back by `spec.migration`: how long nobody can write each time, under load.
+//! Each move to the new cluster first compares all rows again, so `PGHERD_BENCH_SMALL=1` saves minutes with a hundredth of them.
 
 use std::time::Instant;
 
@@ -32,7 +33,9 @@ async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     apply(NAMESPACE, &manifest("old", 15, "")).await?;
     let old = Cluster::new(client, NAMESPACE, "old");
     old.wait_ready(2).await?;
-    psql(NAMESPACE, &old.primary().await?, "app", FILL).await?;
+    let is_small = std::env::var_os("PGHERD_BENCH_SMALL").is_some();
+    let fill = if is_small { FILL.replace("2800000", "28000") } else { FILL.to_owned() };
+    psql(NAMESPACE, &old.primary().await?, "app", &fill).await?;
     let writer = WriterPod::start_with(client, NAMESPACE, "old", "none", LOAD).await?;
     apply(NAMESPACE, &manifest("new", 17, "  migration: {from: {clusterRef: {name: old}}}\n")).await?;
     let (new, begun) = (Cluster::new(client, NAMESPACE, "new"), Instant::now());

@@ -1,6 +1,6 @@
 //! A migration of many tables and sequences: its first copy beside plain logical replication, its proof, and its pause.
 //!
-//! `PGHERD_TABLES` sets the number of tables, and the pause is measured with ten times as many sequences.
+//! `PGHERD_TABLES` sets the number of tables. The pause is measured with ten times as many sequences.
 
 use std::time::{Duration, Instant};
 
@@ -16,23 +16,34 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
-pub(crate) const NAME: &str = "many-tables";
+pub(crate) const TABLES: &str = "many-tables";
+pub(crate) const SEQUENCES: &str = "many-sequences";
 const NAMESPACE: &str = "bench-many-tables";
 const TIMEOUT: Duration = Duration::from_secs(3600);
 const PAUSE_GOAL_MS: u64 = 3_000;
 const TABLE: &str = "CREATE TABLE t%s (id serial PRIMARY KEY, note text)";
 const ROWS: &str = "INSERT INTO t%s (note) SELECT md5(n::text) FROM generate_series(1, 1000) n";
 
-pub(crate) async fn measure(client: &kube::Client) -> Result<()> {
-    let tables = std::env::var("PGHERD_TABLES").map_or(Ok(1_500), |text| text.parse())?;
-    with_namespace(NAMESPACE, async |_| measure_copy(client, tables).await).await?;
-    with_namespace(NAMESPACE, async |_| measure_pause(client, 10 * tables).await).await
+fn count_tables() -> Result<u32> {
+    Ok(std::env::var("PGHERD_TABLES").map_or(Ok(1_500), |text| text.parse())?)
+}
+
+pub(crate) async fn measure_tables(client: &kube::Client) -> Result<()> {
+    with_namespace(NAMESPACE, async |_| measure_copy(client, count_tables()?).await).await
+}
+
+pub(crate) async fn measure_sequences(client: &kube::Client) -> Result<()> {
+    with_namespace(NAMESPACE, async |_| measure_pause(client, 10 * count_tables()?).await).await
 }
 
 async fn start(client: &kube::Client, name: &str) -> Result<Cluster> {
+    start_with(client, name, "").await
+}
+
+async fn start_with(client: &kube::Client, name: &str, more: &str) -> Result<Cluster> {
     let manifest = format!(
         "apiVersion: pgherd.dev/v1alpha1\nkind: PostgresCluster\nmetadata: {{name: {name}}}\nspec:\n  version: 17\n  instances: 1\n  \
-         storage: {{size: 4Gi}}\n  postgresql: {{parameters: {{wal_level: logical, max_locks_per_transaction: '400'}}}}\n"
+         storage: {{size: 4Gi}}\n  postgresql: {{parameters: {{wal_level: logical, max_locks_per_transaction: '400'}}}}\n{more}"
     );
     apply(NAMESPACE, &manifest).await?;
     let cluster = Cluster::new(client, NAMESPACE, name);
@@ -55,10 +66,6 @@ async fn repeat(cluster: &Cluster, statement: &str, count: u32) -> Result<()> {
         .await?;
     }
     Ok(())
-}
-
-async fn begin_migration(new: &Cluster) -> Result<()> {
-    new.patch(json!({"spec": {"migration": {"from": {"clusterRef": {"name": "old"}}}}})).await
 }
 
 /// The control. Its time includes the schema, as that of the migration does.
@@ -88,7 +95,7 @@ async fn measure_copy(client: &kube::Client, tables: u32) -> Result<()> {
     repeat(&old, ROWS, tables).await?;
     let control = copy_plainly(&old, &plain, tables).await?;
     let begun = Instant::now();
-    begin_migration(&new).await?;
+    new.patch(json!({"spec": {"migration": {"from": {"clusterRef": {"name": "old"}}}}})).await?;
     // A database gets this table when it has its rows and its statistics, and the proof begins.
     until("the first copy", TIMEOUT, async || {
         let copied = run(&new, "SELECT to_regclass('pgherd_migration.unfilled') IS NOT NULL").await?;
@@ -103,19 +110,20 @@ async fn measure_copy(client: &kube::Client, tables: u32) -> Result<()> {
     .await?;
     let proof = begun.elapsed().saturating_sub(copy);
     let figures = format!("{tables} tables: plain replication {control:.1?}, first copy {copy:.1?}, proof {proof:.1?}");
-    println!("{NAME}: {figures}");
+    println!("{TABLES}: {figures}");
     if copy <= 2 * control && proof <= copy / 2 {
         Ok(())
     } else {
-        Err(format!("{NAME}: {figures} (goals: at most twice the plain time, and half of the first copy)").into())
+        Err(format!("{TABLES}: {figures} (goals: at most twice the plain time, and half of the first copy)").into())
     }
 }
 
 async fn measure_pause(client: &kube::Client, sequences: u32) -> Result<()> {
-    let (old, new) = (start(client, "old").await?, start(client, "new").await?);
+    let old = start(client, "old").await?;
     repeat(&old, "CREATE SEQUENCE s%s", sequences).await?;
     let writer = WriterPod::start_slow(client, NAMESPACE, "old").await?;
-    begin_migration(&new).await?;
+    // Only a cluster that is created with its migration gets the source's password for the writer.
+    let new = start_with(client, "new", "  migration: {from: {clusterRef: {name: old}}}\n").await?;
     new.wait_large_copy().await?;
     new.wait_migration("Following").await?;
     let mut gaps = Vec::new();
@@ -125,10 +133,10 @@ async fn measure_pause(client: &kube::Client, sequences: u32) -> Result<()> {
         gaps.push(writer.wait_progress(10).await?.longest_gap_ms);
     }
     let figures = format!("{sequences} sequences: {gaps:?} ms without a write");
-    println!("{NAME}: {figures}");
+    println!("{SEQUENCES}: {figures}");
     if gaps.iter().all(|gap| *gap < PAUSE_GOAL_MS) {
         Ok(())
     } else {
-        Err(format!("{NAME}: {figures} (goal {PAUSE_GOAL_MS})").into())
+        Err(format!("{SEQUENCES}: {figures} (goal {PAUSE_GOAL_MS})").into())
     }
 }

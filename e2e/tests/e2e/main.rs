@@ -21,7 +21,7 @@ use std::{
 use kube::Client;
 use pgherd_e2e::{
     Result, cluster, namespace, nodes,
-    regions::{Regions, with_regions},
+    regions::{Regions, Way, with_regions},
     store,
 };
 use tokio::sync::{OnceCell, RwLock};
@@ -45,13 +45,13 @@ async fn alone_in_namespace(name: &str, test: impl AsyncFnOnce(&Client, &str) ->
 }
 
 /// As [`alone_in_namespace`], with a source and its standby in two namespaces.
-async fn in_regions(name: &str, test: impl AsyncFnOnce(Regions) -> Result<()>) -> Result<()> {
+async fn in_regions(name: &str, way: Way, test: impl AsyncFnOnce(Regions) -> Result<()>) -> Result<()> {
     let _exclusive = CLUSTER.write().await;
     nodes::heal_all().await;
     let client = cluster::connect().await?;
     OPERATOR.get_or_try_init(install_operator).await?;
     let begun = std::time::Instant::now();
-    let outcome = with_regions(&client, name, test).await;
+    let outcome = with_regions(&client, name, way, test).await;
     println!("{name} took {} s", begun.elapsed().as_secs());
     outcome
 }

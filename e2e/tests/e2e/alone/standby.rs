@@ -5,7 +5,7 @@ use pgherd_e2e::{
     cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl, run},
     postgres::psql,
-    regions::{DIGEST, INSTANCES, NAME, Region, Regions},
+    regions::{DIGEST, INSTANCES, NAME, Region, Regions, Way},
     store_faults::{Rule, StoreFault},
     wait::{Polled, until},
 };
@@ -19,7 +19,7 @@ use crate::{
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_standby_follows_a_failover_and_takes_over_after_its_source_is_lost() -> Result<()> {
-    in_regions("e2e-disaster", async |regions| {
+    in_regions("e2e-disaster", Way::Archive, async |regions| {
         let Regions { source, standby, writer, proxy, .. } = &regions;
         check_only_reads(&standby.cluster).await?;
         fail_over(&source.cluster, INSTANCES).await?;
@@ -52,7 +52,7 @@ async fn a_standby_follows_a_failover_and_takes_over_after_its_source_is_lost() 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn three_moves_there_and_back_lose_no_row_and_make_no_copy() -> Result<()> {
-    in_regions("e2e-moves", async |mut regions| {
+    in_regions("e2e-moves", Way::Archive, async |mut regions| {
         let data = regions.identify_data().await?;
         let mut was_woken = false;
         for _ in 0..6 {
@@ -77,7 +77,7 @@ async fn three_moves_there_and_back_lose_no_row_and_make_no_copy() -> Result<()>
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_move_by_manifests_waits_for_the_store_and_cannot_be_undone_once_it_has_a_token() -> Result<()> {
-    in_regions("e2e-blocked-move", async |mut regions| {
+    in_regions("e2e-blocked-move", Way::Archive, async |mut regions| {
         let (source, standby) = (regions.source.cluster.clone(), regions.standby.cluster.clone());
         regions.proxy.inject(&[Rule::of(StoreFault::Down, "PUT", &[])]).await?;
         source.patch(json!({"spec": {"retired": true, "instances": 0}})).await?;
@@ -103,6 +103,31 @@ async fn a_move_by_manifests_waits_for_the_store_and_cannot_be_undone_once_it_ha
         let stale = stale.err().ok_or("the token of the move there has made the move back")?.to_string();
         claim(stale.contains("the token is stale") && stale.contains("taken back"), || stale.clone())?;
         check_only_reads(&source).await?;
+        regions.check_rows().await.map(drop)
+    })
+    .await
+}
+
+#[tokio::test]
+#[ignore = "needs a Kubernetes: make e2e"]
+async fn a_standby_that_streams_outlasts_a_failover_and_its_former_source_follows_in_the_same_way() -> Result<()> {
+    in_regions("e2e-stream", Way::Stream, async |mut regions| {
+        let data = regions.identify_data().await?;
+        regions.writer.wait_progress(50).await?;
+        let source = &regions.source.cluster;
+        fail_over(source, INSTANCES).await?;
+        regions.writer.wait_progress(50).await?;
+        regions.standby.wait_following().await?;
+        let screen =
+            run("kubectl", &["pgherd", "status", NAME, "-n", &regions.standby.cluster.namespace], None).await?;
+        print!("{screen}");
+        claim(screen.contains("the stream. A promotion would lose"), || screen.clone())?;
+
+        print!("{}", regions.take_over().await?);
+        regions.bring_back().await?;
+        let (now, north) = (regions.identify_data().await?, &regions.source.cluster.namespace);
+        let is_kept = |(pod, file): (&String, &String)| !pod.starts_with(north) || data.get(pod) == Some(file);
+        claim(now.iter().all(is_kept), || format!("the standby was copied: it was {data:?}, and is {now:?}"))?;
         regions.check_rows().await.map(drop)
     })
     .await
