@@ -15,6 +15,7 @@ mod levels;
 mod link;
 mod load;
 mod meter;
+mod nightly;
 mod peers;
 mod place;
 mod recovery;
@@ -72,6 +73,8 @@ enum Part {
     Load,
     /// Levels of compression, on the first set of data.
     Levels,
+    /// Incremental backups, on the set `tables`.
+    Nightly,
     /// A restore with the replay of its WAL, on data of its own.
     Recovery,
 }
@@ -210,6 +213,9 @@ async fn measure_set(place: &Place, args: &RunArgs, set: Set, here: &[&Peer], fi
     {
         figures.levels = levels::measure_levels(place, peer, args.runs).await?;
         figures.keep(&args.out)?;
+    }
+    if set == Set::Tables && args.parts.contains(&Part::Nightly) {
+        nightly::measure_all(place, &server, here, args.runs).await?;
     }
     if is_first && args.parts.contains(&Part::Load) {
         if set != Set::Tables {

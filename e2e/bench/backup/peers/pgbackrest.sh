@@ -8,6 +8,8 @@ prepare() {
   pgbackrest stanza-create
 }
 backup() { pgbackrest --type=full backup; }
+first_backup() { pgbackrest --repo1-block --type=full backup; }
+next_backup() { pgbackrest --repo1-block --type=incr backup; }
 restore() {
   mkdir -m 0700 "$RESTORED"
   pgbackrest --pg1-path="$RESTORED" restore

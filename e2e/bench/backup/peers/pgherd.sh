@@ -3,8 +3,10 @@
 # it; for the archive the benchmark starts a stand-in for the agent.
 version() { pgherd --version; }
 backup() {
-  pgherd backup --location keys/pgherd.json --host "$PGHOST" --tls-ca "$PGSSLROOTCERT" ${RATE:+--max-rate "$RATE"} ${LEVEL:+--level "$LEVEL"}
+  pgherd backup --location keys/pgherd.json --host "$PGHOST" --tls-ca "$PGSSLROOTCERT" ${RATE:+--max-rate "$RATE"} ${LEVEL:+--level "$LEVEL"} "$@"
 }
+first_backup() { backup; }
+next_backup() { backup --incremental-from latest; }
 restore() { pgherd restore --location keys/pgherd.json --target "$RESTORED"; }
 archive_command_agent() { echo 'pgherd archive-wal %p %f'; }
 restore_wal() { pgherd restore-wal "$1" "$2"; }
