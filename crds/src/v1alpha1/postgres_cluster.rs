@@ -265,7 +265,7 @@ pub struct PostgresClusterSpec {
     /// Taints that instances and Jobs tolerate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerations: Option<Vec<Toleration>>,
-    /// Scheduling rules. They replace the default, which prefers a different node for each instance. Jobs follow only
+    /// Scheduling rules. They replace the default, which prefers a different node and zone for each instance. Jobs follow only
     /// `nodeAffinity`. Poolers follow everything except `podAntiAffinity`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affinity: Option<Affinity>,

@@ -62,7 +62,7 @@ spec:
             properties:
               affinity:
                 description: |-
-                  Scheduling rules. They replace the default, which prefers a different node for each instance. Jobs follow only
+                  Scheduling rules. They replace the default, which prefers a different node and zone for each instance. Jobs follow only
                   `nodeAffinity`. Poolers follow everything except `podAntiAffinity`.
                 nullable: true
                 properties:

@@ -59,7 +59,7 @@ struct Configuration {
 impl Configuration {
     fn of(role: &Role) -> Self {
         match role {
-            Role::Primary { synchronous_standby_names, admits_clients } => {
+            Role::Primary { synchronous_standby_names, admits_clients, .. } => {
                 let names = synchronous_standby_names.clone();
                 Self { is_standby: false, upstream: None, names, admits: *admits_clients }
             }
@@ -712,7 +712,7 @@ impl Postgres {
 pub(crate) type Sent = (Vec<crate::data::Record>, pgherd_core::postgres::timeline::TimelineHistory);
 
 /// `ANY n ("a", "b")`; none for an empty setting.
-fn parse_names(names: &str) -> Option<(usize, BTreeSet<String>)> {
+pub(crate) fn parse_names(names: &str) -> Option<(usize, BTreeSet<String>)> {
     let (count, list) = names.strip_prefix("ANY ")?.split_once(" (")?;
     let members = list.trim_end_matches(')').split(", ").map(|name| name.trim_matches('"').to_owned()).collect();
     Some((count.parse().unwrap(), members))

@@ -10,6 +10,7 @@ use std::{
 
 use pgherd_core::{
     agent_api::{InstanceConfig, RecoveryTarget, paths::CLIENT_CA},
+    cluster::standby::stream::{VOTERS_SETTING, VoterSlots},
     cluster::{quorum::names_of_nobody, register::VoterSet},
     postgres::{
         conf::{ConfInput, StandbyConf, fit_summaries, render_conf},
@@ -49,6 +50,8 @@ pub enum Role {
     Primary {
         /// `synchronous_standby_names`.
         synchronous_standby_names: String,
+        /// The same voters, as the follower of a standby cluster can check them.
+        voters: VoterSlots,
         /// Clients are let in.
         admits_clients: bool,
     },
@@ -95,6 +98,13 @@ impl Role {
             }
             Self::Standby { promotion: None, .. } | Self::Following { admits_clients: true, .. } => names_of_nobody(),
             Self::Following { admits_clients: false, .. } | Self::Recovery { .. } | Self::Masking => String::new(),
+        }
+    }
+
+    fn voters(&self) -> VoterSlots {
+        match self {
+            Self::Primary { voters, .. } => voters.clone(),
+            _ => VoterSlots::nobody(),
         }
     }
 
@@ -177,6 +187,7 @@ fn build_conf_input(
         fitted.extend(fit_replay(started.size, room, segment_bytes, &config.parameters));
     }
     fitted.extend(config.logs_json.then(|| ("log_line_prefix".to_owned(), JSON_PREFIX.to_owned())));
+    fitted.extend(config.outside_replica.as_ref().map(|_| (VOTERS_SETTING.to_owned(), role.voters().render())));
     let major = observe_major(&layout.pgdata);
     fitted.extend(fit_summaries(config.wants_summaries, major));
     Ok(ConfInput {

@@ -24,8 +24,6 @@ pub struct SourceStream {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StreamOrder {
     pub(crate) secret_dir: String,
-    /// The source's name, from which the names of its slots follow.
-    pub(crate) cluster: String,
     pub(crate) system_id: String,
     /// The history that the follower has taken from the archive.
     pub(crate) history: TimelineHistory,

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use pgherd_core::{
     agent_api::{Phase, Standby},
+    cluster::standby::stream::VoterSlots,
     cluster::{
         quorum::synchronous_standby_names,
         register::{MemberId, Register, Term},
@@ -43,8 +44,10 @@ const SETTLE: Duration = Duration::from_secs(1);
 /// What the server is to be as primary under this register; `admits_clients` is what its admission says.
 #[must_use]
 pub fn primary_role(register: &Register, admits_clients: bool) -> Role {
-    let names = synchronous_standby_names(register.quorum_to_apply(), register.term);
-    Role::Primary { synchronous_standby_names: names, admits_clients }
+    let set = register.quorum_to_apply();
+    let slots = BTreeSet::from_iter(set.voters.iter().map(|voter| slot_name(&voter.pod)));
+    let voters = VoterSlots { acks: set.acks as usize, slots: slots.into_iter().collect() };
+    Role::Primary { synchronous_standby_names: synchronous_standby_names(set, register.term), voters, admits_clients }
 }
 
 /// Starts the server as primary of the term that this data directory was promoted in. The register is renewed first: the

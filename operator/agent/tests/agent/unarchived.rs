@@ -14,6 +14,7 @@ use pgherd_core::{
     agent_api::{DataSource, InstanceStatus},
     backup::record::ClusterLocation,
     cluster::register::{Handover, Term},
+    cluster::standby::stream::VoterSlots,
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 use pgherd_test_kit::{server::Server, wait_while};
@@ -161,7 +162,11 @@ fn wal_files_are_recycled_unless_a_segment_may_be_retained() {
     let layout = cluster.layout("c-0");
     fs::create_dir_all(&layout.pgdata).unwrap();
     let recycles = || {
-        let role = Role::Primary { synchronous_standby_names: String::new(), admits_clients: true };
+        let role = Role::Primary {
+            synchronous_standby_names: String::new(),
+            voters: VoterSlots::nobody(),
+            admits_clients: true,
+        };
         apply_config(&layout, &cluster.config, &role, "c-0").unwrap();
         !fs::read_to_string(layout.pgdata.join("postgresql.conf")).unwrap().contains("wal_recycle")
     };

@@ -142,6 +142,14 @@ impl ReplicationClient {
         Ok(column(&row, 0)?.to_owned())
     }
 
+    /// The same, or None if the server has no such setting.
+    pub async fn show_if_known(&mut self, name: &str) -> Result<Option<String>, ReplicationError> {
+        match self.show(name).await {
+            Err(error) if error.code() == Some(UNDEFINED_OBJECT) => Ok(None),
+            shown => shown.map(Some),
+        }
+    }
+
     /// All settings that this login may read, with their names in small letters.
     pub async fn show_all(&mut self) -> Result<BTreeMap<String, String>, ReplicationError> {
         let rows = query(&mut self.wire, "SHOW ALL").await?;

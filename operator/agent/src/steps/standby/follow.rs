@@ -195,7 +195,7 @@ pub(super) async fn advance(
     // WAL is fetched only after a first look, so that a follower which was away does not replay what the source has abandoned since.
     let source = RecoverySource { location: location.clone(), history: Some(followed.history.clone()), planned: None };
     agent.archive.feed.set_source(watch.found(&location).map(|_| source));
-    stream::direct(agent, followed, watch.found(&location).map(|_| &location));
+    stream::direct(agent, followed, watch.found(&location).is_some());
     discarded::show_kept(agent)?;
     // Clients wait while a token is checked.
     if watch.begin_if_due(&location, interval, has_suspicion) && watch.collect(QUICK_LOOK).await {

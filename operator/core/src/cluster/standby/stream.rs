@@ -12,14 +12,40 @@ use crate::postgres::{
     timeline::{TimelineHistory, TimelineId},
 };
 
-/// For how many replicas a commit waits, by the source's `synchronous_standby_names`.
-#[must_use]
-pub fn count_acks(names: &str) -> usize {
-    let written = names.strip_prefix("ANY ").and_then(|rest| rest.split_once(' ')?.0.parse().ok());
-    written.unwrap_or(usize::from(!names.is_empty()))
+/// The setting in which a source with an outside replica names its voters. A replication session can read settings and slots, but no view.
+pub const VOTERS_SETTING: &str = "pgherd.voters";
+
+/// For how many of which slots a commit waits. A replica that does not vote may be ahead of the voters, and be lost with the primary.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VoterSlots {
+    /// 0 if a commit waits for nobody.
+    pub acks: usize,
+    /// The names of the voters' slots.
+    pub slots: Vec<String>,
 }
 
-/// The position up to which the source's WAL may be replayed. `flushed` has the position of each of its replicas.
+impl VoterSlots {
+    /// Those of a server that is not the primary yet: nothing is confirmed.
+    #[must_use]
+    pub fn nobody() -> Self {
+        Self { acks: 1, slots: Vec::new() }
+    }
+
+    /// The value of [`VOTERS_SETTING`], such as `1 pgherd_shop_1 pgherd_shop_2`.
+    #[must_use]
+    pub fn render(&self) -> String {
+        [&[self.acks.to_string()], self.slots.as_slice()].concat().join(" ")
+    }
+
+    /// Reads that value.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut words = text.split_whitespace();
+        Some(Self { acks: words.next()?.parse().ok()?, slots: words.map(str::to_owned).collect() })
+    }
+}
+
+/// The position up to which the source's WAL may be replayed. `flushed` has the position of each of its voters.
 #[must_use]
 pub fn find_confirmed(acks: usize, mut flushed: Vec<Lsn>) -> Lsn {
     // Such a source acknowledges every commit at once, so the standby may have the only other copy of it.
@@ -76,17 +102,16 @@ impl Marks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::quorum::names_of_nobody;
 
     #[test]
-    fn wal_is_confirmed_as_far_as_enough_replicas_have_it() {
-        let confirm = |names: &str, flushed: &[u64]| {
-            find_confirmed(count_acks(names), flushed.iter().copied().map(Lsn).collect()).0
-        };
-        assert_eq!(confirm("ANY 1 (\"a/1\", \"b/1\")", &[5, 9]), 9);
-        assert_eq!(confirm("ANY 2 (\"a/1\", \"b/1\", \"c/1\")", &[5, 9, 7]), 7);
-        assert_eq!(confirm(&names_of_nobody(), &[]), 0);
-        assert_eq!(confirm("", &[5]), u64::MAX);
+    fn wal_is_confirmed_as_far_as_enough_voters_have_it() {
+        let confirm = |acks, flushed: &[u64]| find_confirmed(acks, flushed.iter().copied().map(Lsn).collect()).0;
+        assert_eq!(
+            [confirm(1, &[5, 9]), confirm(2, &[5, 9, 7]), confirm(2, &[5]), confirm(0, &[5])],
+            [9, 7, 0, u64::MAX]
+        );
+        let voters = VoterSlots { acks: 2, slots: vec!["a".to_owned(), "b".to_owned()] };
+        assert_eq!((VoterSlots::parse(&voters.render()), VoterSlots::parse("")), (Some(voters), None));
     }
 
     #[test]

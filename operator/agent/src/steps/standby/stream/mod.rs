@@ -18,7 +18,6 @@ use std::{sync::Arc, time::Duration};
 use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{StreamReport, TroubleKind},
-    backup::record::ClusterLocation,
     postgres::timeline::TimelineId,
 };
 use tokio::time::sleep;
@@ -50,6 +49,10 @@ pub(super) enum StreamError {
         "the server's history is not that of the archive. It may be a restored copy of the source, so check the hosts in the Secret's uri"
     )]
     OtherHistory,
+    #[error(
+        "the server does not name its voters. Set spec.outsideReplica on the source, and restart its instances if they run an older pgherd"
+    )]
+    NoVoters,
     #[error("the server no longer has the next WAL, so the archive must bring it first")]
     WalGone,
     #[error("the volume has too little room for more WAL that is not replayed")]
@@ -107,13 +110,12 @@ fn is_promotion_running(agent: &Agent) -> bool {
     agent.lease.known().is_some_and(|register| register.holder.is_some())
 }
 
-/// Has the task stream along the follower's history, and shows how that goes.
-pub(super) fn direct(agent: &Agent, followed: &Followed, source: Option<&ClusterLocation>) {
+/// Has the task stream along the follower's history, and shows how that goes. It waits for the first look at the archive.
+pub(super) fn direct(agent: &Agent, followed: &Followed, has_looked: bool) {
     let (config, shared) = (agent.config(), &agent.source_stream);
-    let wanted = config.stream_secret_dir().zip(source).filter(|_| !is_promotion_running(agent));
-    shared.give(wanted.map(|(secret_dir, source)| StreamOrder {
+    let wanted = config.stream_secret_dir().filter(|_| has_looked && !is_promotion_running(agent));
+    shared.give(wanted.map(|secret_dir| StreamOrder {
         secret_dir: secret_dir.to_owned(),
-        cluster: source.cluster.clone(),
         system_id: followed.system_id.clone(),
         history: followed.history.clone(),
     }));

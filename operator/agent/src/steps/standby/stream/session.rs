@@ -9,14 +9,13 @@ use pgherd_backup::{
     wal::find_origin,
 };
 use pgherd_core::{
-    cluster::standby::stream::{Marks, count_acks, find_confirmed, plan_stretches},
+    cluster::standby::stream::{Marks, VOTERS_SETTING, VoterSlots, find_confirmed, plan_stretches},
     postgres::lsn::Lsn,
 };
 use tokio::time::{sleep, timeout};
 
 use super::{StreamError, held::release, is_promotion_running};
 use crate::{
-    base::layout::slot_name,
     postgres::{
         probe::Sample,
         source_server::{SourceError, SourceServer, name_host},
@@ -38,8 +37,6 @@ const IDLE_PAUSE: Duration = Duration::from_millis(400);
 const LEVEL_WITHIN: SignedDuration = SignedDuration::from_secs(5);
 /// No more is read while so much WAL is held.
 const MAX_HELD_BYTES: usize = 8 << 20;
-/// No cluster has more instances.
-const MAX_INSTANCES: u32 = 100;
 
 /// The source's primary.
 struct Source<'a> {
@@ -134,11 +131,11 @@ impl Source<'_> {
     /// Passes on the WAL that the source's voters have, and notes how far the stream is behind.
     async fn confirm(&self, mut client: ReplicationClient) -> Result<Infallible, StreamError> {
         let (agent, shared) = (self.agent, &self.agent.source_stream);
-        let (mut marks, mut voters) = (Marks::default(), None);
+        let mut marks = Marks::default();
         loop {
             let asked_at = Timestamp::now();
             marks.note(asked_at, self.ask(client.identify_system()).await?.lsn);
-            let confirmed = self.observe_confirmed(&mut client, &mut voters).await?;
+            let confirmed = self.observe_confirmed(&mut client).await?;
             if is_promotion_running(agent) {
                 return Err(StreamError::Promotion);
             }
@@ -161,25 +158,12 @@ impl Source<'_> {
         }
     }
 
-    /// `voters` remembers the source's `synchronous_standby_names`, and the slots that it had when they last changed.
-    async fn observe_confirmed(
-        &self,
-        client: &mut ReplicationClient,
-        voters: &mut Option<(String, Vec<String>)>,
-    ) -> Result<Lsn, StreamError> {
-        let setting = self.ask(client.show("synchronous_standby_names")).await?;
-        let candidates = match voters.take().filter(|(known, _)| *known == setting) {
-            Some((_, slots)) => slots,
-            None => (0..MAX_INSTANCES).map(|ordinal| slot_name(&format!("{}-{ordinal}", self.order.cluster))).collect(),
-        };
-        let slots = self.ask(client.read_slots(&candidates)).await?;
-        let flushed = slots.iter().flatten().filter_map(|slot| slot.restart_lsn).collect();
-        let confirmed = find_confirmed(count_acks(&setting), flushed);
-        // A slot may be made after its voter was named, as after a failover. Until all are there, each name is tried.
-        let present = Vec::from_iter(candidates.into_iter().zip(slots).filter_map(|(name, slot)| slot.map(|_| name)));
-        let has_all = setting.is_empty() || present.len() >= setting.split(',').count();
-        *voters = has_all.then_some((setting, present));
-        Ok(confirmed)
+    /// The position up to which the source's voters have its WAL.
+    async fn observe_confirmed(&self, client: &mut ReplicationClient) -> Result<Lsn, StreamError> {
+        let setting = self.ask(client.show_if_known(VOTERS_SETTING)).await?;
+        let voters = setting.as_deref().and_then(VoterSlots::parse).ok_or(StreamError::NoVoters)?;
+        let slots = self.ask(client.read_slots(&voters.slots)).await?;
+        Ok(find_confirmed(voters.acks, slots.iter().flatten().filter_map(|slot| slot.restart_lsn).collect()))
     }
 
     /// A stream that fails again before it is level keeps showing its failure, so that the status does not flicker.

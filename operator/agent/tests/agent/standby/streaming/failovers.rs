@@ -19,10 +19,10 @@ use crate::{
     },
 };
 
-/// Writes ten rows that the replica never gets, and waits until the standby has received them.
+/// Writes ten rows that the second instance never gets, and waits until the standby has received them.
 async fn write_past_replica(primary: &Instance) {
     let own = session(primary, "app").await;
-    let sender = "SELECT pid FROM pg_stat_replication WHERE usename = 'pgherd_replication' AND state = 'streaming'";
+    let sender = "SELECT active_pid FROM pg_replication_slots WHERE slot_name = 'pgherd_c_1'";
     signal::kill(Pid::from_raw(own.query(sender, &[]).await.unwrap()[0].get(0)), Signal::SIGSTOP).unwrap();
     own.execute(&format!("SET synchronous_commit = local; {INSERT}")).await.unwrap();
     let has_received = format!(
@@ -62,6 +62,25 @@ async fn wal_that_no_voter_has_is_held_back_so_that_a_failover_costs_no_copy() {
     wait_streamed(&again, &second).await;
     assert_eq!(count(&again).await, 21);
     again.terminate().await;
+    second.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
+async fn a_replica_that_does_not_vote_confirms_nothing() {
+    let (regions, mut source, one) = Regions::start(3).await;
+    let (first, second, third) = (source.pop().unwrap(), source.pop().unwrap(), source.pop().unwrap());
+    regions.south.cluster.register.edit(|register| register.quorum.voters.retain(|voter| voter.pod == "c-1"));
+    let has_one_voter = async || first.psql("postgres", "SHOW pgherd.voters").await.trim() == "1 pgherd_c_1";
+    wait_until("only the second instance votes", has_one_voter).await;
+    write_past_replica(&first).await;
+    wait_until("the third instance has the rows", async || count(&third).await == 10).await;
+    kill(third).await;
+    fail_over(&regions, first, &second).await;
+    wait_streamed(&one, &second).await;
+    assert_eq!(count(&one).await, 1);
+    assert_first_copy(&one);
+    one.terminate().await;
     second.terminate().await;
 }
 
