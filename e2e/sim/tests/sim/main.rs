@@ -40,6 +40,7 @@ mod server;
 mod signal;
 mod slowness;
 mod slowness_tests;
+mod standby;
 mod stateful_set;
 mod store;
 mod tails;
@@ -222,6 +223,25 @@ fn without_seal_and_fencer_an_acknowledged_transaction_is_lost() {
 #[test]
 fn the_seal_alone_keeps_every_acknowledged_transaction_whatever_fencer_and_promises_do() {
     assert_none(&run_all((1..=8).map(|seed| goes_on_with_a_slow_replica(seed, Mutant::NoFenceNoPromise)).collect()));
+}
+
+#[test]
+fn a_standby_that_replays_what_no_voter_has_needs_a_copy_after_a_failover() {
+    let lone = Fault::Cut {
+        whom: Whom::Primary,
+        api: false,
+        peers: true,
+        operators: false,
+        clients: false,
+        from: true,
+        to: true,
+    };
+    let faults = vec![plan(lone, 2, 40), plan(Fault::Freeze(Whom::Primary), 3, 40)];
+    let find_violations = |mutant| run(Scenario::new(1, mutant, faults.clone())).violations;
+    assert!(
+        find_violations(Mutant::ReplaysUnconfirmed).iter().any(|it| it.starts_with("the standby needs a new copy"))
+    );
+    assert_eq!(find_violations(Mutant::None), Vec::<String>::new());
 }
 
 #[test]

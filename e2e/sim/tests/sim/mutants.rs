@@ -44,6 +44,8 @@ pub(crate) enum Mutant {
     /// All rules hold.
     #[default]
     None,
+    /// A standby in another region replays WAL that no voter has.
+    ReplaysUnconfirmed,
     /// The fencer lets its deadline pass.
     NoFence,
     /// That, and members answer a seal without cutting the replication, stopping or promising.

@@ -34,6 +34,7 @@ use crate::{
     restores::take_backup,
     scope::{elapsed, start_clocks, stop_clocks},
     slowness::{check_ends, draw_slowness},
+    standby::follow_as_standby,
     stateful_set::run_stateful_sets,
     trace::{self, note},
     watchers::{watch_conditions, watch_copies},
@@ -289,6 +290,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     tokio::spawn(watch_copies(Arc::clone(world)));
     tokio::spawn(watch_commits(Arc::clone(world)));
     tokio::spawn(give_up_unsaved_commits(Arc::clone(world)));
+    tokio::spawn(follow_as_standby(Arc::clone(world)));
     tokio::spawn(watch_orders(Arc::clone(world)));
     tokio::spawn(watch_wellness(Arc::clone(world)));
     tokio::spawn(watch_conditions(Arc::clone(world)));
