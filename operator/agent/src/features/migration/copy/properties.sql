@@ -110,7 +110,8 @@ WITH known AS (
   WHERE class = 'setting' AND (setrole = 0 OR r.oid IS NOT NULL) AND name <> 'pgherd.former_name'
     AND entry <> 'application_name=pgherd_migration_closed'
     -- suspension.sql sets these while the database is closed.
-    AND (entry IN ('role=none', 'xmloption=content', 'array_nulls=on'), datconnlimit, rolname) IS DISTINCT FROM (true, 0, session_user)
+    AND (entry IN ('role=none', 'xmloption=content', 'array_nulls=on') OR name = 'client_encoding', datconnlimit, rolname)
+      IS DISTINCT FROM (true, 0, session_user)
 
   UNION ALL
   SELECT 7, 'comment', '', '', format('comment on %s %I', class, name), entry,

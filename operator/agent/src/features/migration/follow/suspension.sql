@@ -54,7 +54,8 @@ UNION ALL
 SELECT format('%s SET %s = %L', command, name, needed),
   CASE WHEN is_of_login THEN format('%s SET %s = %L', command, name, value) ELSE format('%s RESET %s', command, name) END, NULL, NULL
 FROM format('ALTER ROLE SESSION_USER IN DATABASE %I', current_database()) command,
-  (VALUES ('role', 'none'), ('xmloption', 'content'), ('array_nulls', 'on')) needs (name, needed), LATERAL (
+  (VALUES ('role', 'none'), ('xmloption', 'content'), ('array_nulls', 'on'), ('client_encoding', getdatabaseencoding()::text))
+    needs (name, needed), LATERAL (
   SELECT setrole <> 0 AND setdatabase <> 0, substr(setting, length(name) + 2) FROM pg_db_role_setting, unnest(setconfig) setting
   WHERE starts_with(setting, name || '=') AND setrole IN (0, quote_ident(session_user)::regrole)
     AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))
