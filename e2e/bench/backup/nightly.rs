@@ -1,13 +1,14 @@
 //! Incremental backups after a hundredth of the pages has changed at random. It needs the set `tables`.
 
+use std::time::Duration;
+
 use pgherd_e2e::{
     Result,
     wait::{Polled, until},
 };
-use std::time::Duration;
 
 use crate::{
-    peers::{PGHERD, PGHERD_LOCAL, Peer},
+    peers::{PGHERD, Peer},
     place::Place,
     servers::Server,
     sync,
@@ -21,7 +22,7 @@ const CHANGE: &str = "UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE 
 
 /// Each tool makes one full backup, and then one incremental backup after each change.
 pub(crate) async fn measure_all(place: &Place, server: &Server<'_>, here: &[&Peer], runs: u32) -> Result<()> {
-    let peers = Vec::from_iter(here.iter().filter(|peer| [PGHERD, PGHERD_LOCAL, PGBACKREST].contains(&peer.name)));
+    let peers = Vec::from_iter(here.iter().filter(|peer| [PGHERD, PGBACKREST].contains(&peer.name)));
     server.sql("ALTER SYSTEM SET summarize_wal = on").await?;
     server.set_archive_command("/bin/true").await?;
     server.sql("CHECKPOINT").await?;
