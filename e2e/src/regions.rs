@@ -195,7 +195,7 @@ impl Region {
     /// That did not happen in time.
     pub async fn wait_following(&self) -> Result<()> {
         self.cluster.wait_ready(INSTANCES).await?;
-        let expected = (self.way == Way::Stream).then_some((Some(StandbyWay::Stream), Some(0))).unwrap_or_default();
+        let expected = if self.way == Way::Stream { (Some(StandbyWay::Stream), Some(0)) } else { (None, None) };
         until("the standby to follow in its way", TIMEOUT, async || {
             let found = self.cluster.status().await?.standby.unwrap_or_default();
             Ok(Polled::done_if((found.via.clone(), found.seconds_at_risk) == expected, || format!("{found:?}")))
