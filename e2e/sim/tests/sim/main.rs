@@ -139,6 +139,10 @@ const ISOLATED: Fault =
 const UNSUPERVISED: Fault =
     Fault::Cut { whom: Whom::Primary, api: true, peers: false, operators: true, clients: false, from: true, to: true };
 
+/// The primary loses only its replicas.
+const WITHOUT_REPLICAS: Fault =
+    Fault::Cut { whom: Whom::Primary, api: false, peers: true, operators: false, clients: false, from: true, to: true };
+
 /// The primary loses the API server alone.
 const UNLEASED: Fault =
     Fault::Cut { whom: Whom::Primary, api: true, peers: false, operators: false, clients: false, from: true, to: true };
@@ -174,17 +178,8 @@ fn where_promises_do_not_bind_two_primaries_acknowledge() {
 /// Commits wait for nobody any more, the primary starts again with them, and then it is gone.
 fn restarted_alone(seed: u64, mutant: Mutant) -> Scenario {
     let planned = |fault, at, lasts| Planned { fault, at: Duration::from_secs(at), lasts: Duration::from_secs(lasts) };
-    let cut = Fault::Cut {
-        whom: Whom::Primary,
-        api: false,
-        peers: true,
-        operators: false,
-        clients: false,
-        from: true,
-        to: true,
-    };
     let faults = vec![
-        planned(cut, 2, 40),
+        planned(WITHOUT_REPLICAS, 2, 40),
         // It must be back before the replicas' silence is long enough for a failover.
         planned(Fault::KillContainer(Whom::Primary), 3, 1),
         planned(Fault::Freeze(Whom::Primary), 20, 60),
@@ -227,16 +222,7 @@ fn the_seal_alone_keeps_every_acknowledged_transaction_whatever_fencer_and_promi
 
 #[test]
 fn a_standby_that_replays_what_no_voter_has_needs_a_copy_after_a_failover() {
-    let lone = Fault::Cut {
-        whom: Whom::Primary,
-        api: false,
-        peers: true,
-        operators: false,
-        clients: false,
-        from: true,
-        to: true,
-    };
-    let faults = vec![plan(lone, 2, 40), plan(Fault::Freeze(Whom::Primary), 3, 40)];
+    let faults = vec![plan(WITHOUT_REPLICAS, 2, 40), plan(Fault::Freeze(Whom::Primary), 3, 40)];
     let find_violations = |mutant| run(Scenario::new(1, mutant, faults.clone())).violations;
     assert!(
         find_violations(Mutant::ReplaysUnconfirmed).iter().any(|it| it.starts_with("the standby needs a new copy"))
