@@ -8,8 +8,7 @@ use std::{
     path::Path,
 };
 
-use pgherd_backup::wal::segment_name;
-use pgherd_core::postgres::{lsn::Lsn, timeline::TimelineHistory};
+use pgherd_core::postgres::{lsn::Lsn, segment::Segment, timeline::TimelineHistory};
 
 use super::{VolumeError, local_state::sync_folder};
 use crate::base::file_work::remove_stale;
@@ -38,13 +37,13 @@ impl Destination<'_> {
     /// Writes the WAL that begins at `from`, and flushes it.
     pub fn place(&self, mut from: Lsn, mut wal: &[u8]) -> Result<Placing, VolumeError> {
         while !wal.is_empty() {
-            let start = Lsn(from.0 - from.0 % self.segment_bytes);
-            let end = Lsn(start.0 + self.segment_bytes);
+            let segment = Segment::on(self.history, from, self.segment_bytes);
+            let end = segment.end();
             let (part, rest) = split(wal, end.bytes_since(from));
             // PostgreSQL may have removed a segment that it has replayed whole.
             if end > self.replayed {
                 let placing =
-                    self.write(start, from, part).map_err(VolumeError::file("write WAL into", self.pg_wal))?;
+                    self.write(segment, from, part).map_err(VolumeError::file("write WAL into", self.pg_wal))?;
                 if placing == Placing::Differs {
                     return Ok(placing);
                 }
@@ -54,8 +53,8 @@ impl Destination<'_> {
         Ok(Placing::Done)
     }
 
-    fn write(&self, start: Lsn, from: Lsn, part: &[u8]) -> io::Result<Placing> {
-        let (file, offset) = (self.open(start)?, from.bytes_since(start));
+    fn write(&self, segment: Segment, from: Lsn, part: &[u8]) -> io::Result<Placing> {
+        let (file, offset) = (self.open(segment)?, from.bytes_since(segment.begin()));
         let (known, new) = split(part, self.replayed.bytes_since(from));
         let mut own = vec![0; known.len()];
         file.read_exact_at(&mut own, offset)?;
@@ -66,28 +65,26 @@ impl Destination<'_> {
         file.sync_data().map(|()| Placing::Done)
     }
 
-    fn open(&self, start: Lsn) -> io::Result<File> {
-        let timeline = self.history.timeline_at(Lsn(start.0 + self.segment_bytes - 1));
-        let name = segment_name(timeline, start, self.segment_bytes);
-        let path = self.pg_wal.join(&name);
+    fn open(&self, segment: Segment) -> io::Result<File> {
+        let path = self.pg_wal.join(segment.to_string());
         if !path.try_exists()? {
             // The source has archived this segment, or will. Without the mark, a promoted standby would archive it as its own.
-            fs::write(self.pg_wal.join(format!("archive_status/{name}.done")), "")?;
-            self.create(start, &path)?;
+            fs::write(self.pg_wal.join(format!("archive_status/{segment}.done")), "")?;
+            self.create(segment, &path)?;
         }
         OpenOptions::new().read(true).write(true).open(path)
     }
 
     /// PostgreSQL prefers the file of the newest timeline, also after a restart. So that file has the WAL before the fork from the start.
-    fn create(&self, start: Lsn, path: &Path) -> io::Result<()> {
+    fn create(&self, segment: Segment, path: &Path) -> io::Result<()> {
         let unfinished = self.pg_wal.join(UNFINISHED);
         remove_stale(&unfinished)?;
         let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&unfinished)?;
-        let within = start..Lsn(start.0 + self.segment_bytes);
+        let within = segment.begin()..segment.end();
         for entry in self.history.ancestors.iter().rev().filter(|entry| within.contains(&entry.switch_lsn)) {
-            let earlier = self.pg_wal.join(segment_name(entry.timeline, start, self.segment_bytes));
+            let earlier = self.pg_wal.join(Segment::at(entry.timeline, within.start, self.segment_bytes).to_string());
             if earlier.try_exists()? {
-                io::copy(&mut File::open(earlier)?.take(entry.switch_lsn.bytes_since(start)), &mut file)?;
+                io::copy(&mut File::open(earlier)?.take(entry.switch_lsn.bytes_since(within.start)), &mut file)?;
                 break;
             }
         }

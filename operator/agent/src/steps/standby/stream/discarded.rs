@@ -5,11 +5,11 @@ use std::future::ready;
 use pgherd_backup::{
     lost::search_commits,
     store::ObjectStore,
-    wal::{WalError, is_archived, segment_name},
+    wal::{WalError, is_archived},
 };
 use pgherd_core::{
     backup::{lost::Commits, record::ClusterLocation},
-    postgres::lsn::Lsn,
+    postgres::{lsn::Lsn, segment::Segment},
 };
 
 use crate::{
@@ -50,7 +50,7 @@ async fn search_unarchived(
 ) -> Result<Commits, WalError> {
     let Some(segment_bytes) = observe_segment_bytes(&agent.layout.pgdata) else { return Ok(Commits::Unknown) };
     let (end, history) = (followed.reached.lsn, observe_history(&agent.layout.pgdata, followed.reached.timeline));
-    let name = |start: Lsn| segment_name(history.timeline_at(Lsn(start.0 + segment_bytes - 1)), start, segment_bytes);
+    let name = |start: Lsn| Segment::on(&history, start, segment_bytes).to_string();
     let store = ObjectStore::connect(&source.store).await?.with_short_timeouts();
     let mut from = end;
     while from > fork {
