@@ -106,7 +106,7 @@ pub(super) const ALERTS: [(&str, &str, &str); 37] = [
     (
         "PostgresConnectionsNearlyUsedUp",
         "more than 90% of the connections are in use",
-        "add a [pooler](pooler.md) in mode `Transaction`, or raise `max_connections`",
+        "make the applications' pools smaller, raise `max_connections`, or add a pooler in [the mode `Transaction`](pooler.md#choose-a-mode), which needs PgBouncer 1.26.2",
     ),
     (
         "PostgresTransactionOpen",

@@ -348,7 +348,7 @@ reasons! {
     SessionRefused => NeedsYou, "PostgreSQL refuses pgherd's own session",
         "a primary repairs the role and the database `postgres` by itself, but a standby needs the repair on its source. If the word stays, read why: `kubectl logs POD -c postgres`", "troubleshoot.md#postgresql-refuses-pgherd";
     ConnectionsTaken => NeedsYou, "all connections of an instance are taken, so it refuses new clients",
-        "make the applications' pools smaller, add a pooler in mode `Transaction`, or raise `max_connections`: `kubectl edit pgc CLUSTER`", "troubleshoot.md#all-connections-are-taken";
+        "make the applications' pools smaller, raise `max_connections`, or add a pooler in mode `Transaction` with PgBouncer 1.26.2 or later: `kubectl edit pgc CLUSTER`", "troubleshoot.md#all-connections-are-taken";
     HousekeepingFailed => NeedsYou, "the primary serves, but pgherd can't make its own roles, or the application's role or database",
         "remove the cause that the message names, and pgherd tries again within about a minute: `kubectl pgherd psql CLUSTER`", "troubleshoot.md#pgherds-own-statements-fail";
     LocaleMissing => NeedsYou, "a database can't be opened because the image lacks its locale",
@@ -394,7 +394,7 @@ reasons! {
     CpuThrottled => Notice, "for two minutes, an instance has been paused at its CPU limit in most periods",
         "see which statements use the CPU: `kubectl pgherd top CLUSTER`; or raise or remove the CPU limit in `spec.resources`: `kubectl edit pgc CLUSTER`", "slow.md#the-cpu-is-throttled";
     PoolFull => Notice, "clients of a pooler have been waiting for a minute, because all connections of their pool are in use",
-        "end long transactions, use the mode `Transaction`, or raise `default_pool_size`: `kubectl edit pgc CLUSTER`", "pooler.md#the-size-of-the-pools";
+        "end long transactions, raise `default_pool_size`, or use the mode `Transaction` with PgBouncer 1.26.2 or later: `kubectl edit pgc CLUSTER`", "pooler.md#the-size-of-the-pools";
     PoolerFailing => NeedsYou, "PgBouncer's pods don't become ready", "read their Events: `kubectl describe pod CLUSTER-pooler`";
     PoolerLoginFails => NeedsYou, "the poolers can't look up passwords, and restoring their role did not help",
         "remove the cause of PostgreSQL's error in the database `postgres`: `kubectl exec -it POD -c postgres -- psql`";
