@@ -202,7 +202,7 @@ pub(crate) enum Verb {
     Compare {
         #[command(flatten)]
         cluster: Named,
-        /// Also exit with 3 if a schema or a grant differs, or a database stays behind
+        /// Also exit with 3 if a database stays behind, or if a schema, a grant, a large object or a row of an unlogged table or of an extension differs
         #[arg(long)]
         strict: bool,
     },
