@@ -2,8 +2,8 @@ apiVersion: v2
 name: pgherd-store
 description: An S3 store for pgherd's backups, on one volume
 type: application
-version: 0.11.0
-appVersion: 0.11.0
+version: 0.12.0
+appVersion: 0.12.0
 kubeVersion: ">=1.33.0-0"
 keywords: [postgresql, backup, s3]
 annotations:

@@ -2,8 +2,8 @@ apiVersion: v2
 name: pgherd
 description: PostgreSQL on Kubernetes, with streaming backups, replicas built from them, and a failover that loses nothing it promised to keep
 type: application
-version: 0.11.0
-appVersion: 0.11.0
+version: 0.12.0
+appVersion: 0.12.0
 kubeVersion: ">=1.33.0-0"
 keywords: [postgresql, operator, backup, high-availability]
 annotations:

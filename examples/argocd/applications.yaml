@@ -14,7 +14,7 @@ spec:
   source:
     repoURL: registry.example.com/team/charts
     chart: pgherd
-    targetRevision: 0.11.0
+    targetRevision: 0.12.0
   destination:
     server: https://kubernetes.default.svc
     namespace: pgherd-system
@@ -34,7 +34,7 @@ spec:
   source:
     repoURL: registry.example.com/team/charts
     chart: postgres-cluster
-    targetRevision: 0.11.0
+    targetRevision: 0.12.0
     helm:
       valuesObject:
         cluster:

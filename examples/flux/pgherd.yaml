@@ -9,7 +9,7 @@ spec:
   interval: 1h
   url: oci://registry.example.com/team/charts/pgherd
   ref:
-    tag: 0.11.0
+    tag: 0.12.0
 ---
 apiVersion: helm.toolkit.fluxcd.io/v2
 kind: HelmRelease
