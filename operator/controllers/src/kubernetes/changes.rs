@@ -59,6 +59,12 @@ impl Changes {
         });
     }
 
+    /// Whether the Leases of at least `count` clusters pass the test.
+    pub fn has_leases(&self, count: usize, test: impl Fn(&Renewal) -> bool) -> bool {
+        let passes = |sender: &&watch::Sender<Shown>| sender.borrow().renewal.as_deref().is_some_and(&test);
+        self.lock().values().filter(passes).take(count).count() == count
+    }
+
     /// Forgets the clusters that don't exist any more.
     pub fn retain(&self, exists: impl Fn(&str, &str) -> bool) {
         self.lock().retain(|(namespace, cluster), _| exists(namespace, cluster));

@@ -16,6 +16,8 @@ const LATE_AFTER: Duration = Duration::from_secs(3);
 /// A cluster that has had no primary for so long is not helped by quicker rounds. It may need the slow work instead.
 const HOPELESS_AFTER: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
+/// So many failovers at once make a crowd.
+const CROWD: usize = 8;
 
 /// What waits for the API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +70,20 @@ pub(super) async fn give_way_to_failover<T>(
     }
 }
 
+/// Many primaries are being replaced at once, as after the loss of a zone.
+pub(super) fn is_crowded(context: &Context) -> bool {
+    let (now_ms, slowdown) = (context.clock.now().monotonic_ms, context.leadership.slowdown());
+    context.stores.changes.has_leases(CROWD, |renewal| {
+        let age = Duration::from_millis(now_ms.saturating_sub(renewal.at_ms));
+        is_primary_lost(&renewal.stored.view.register, age, slowdown)
+    })
+}
+
+/// Switchovers don't count, because an upgrade of many clusters has them for a long time.
+fn is_primary_lost(register: &Register, age: Duration, slowdown: Slowdown) -> bool {
+    register.handover.is_none() && may_need_failover(register, age, slowdown)
+}
+
 /// `age` is the time since the Lease has changed.
 fn may_need_failover(register: &Register, age: Duration, slowdown: Slowdown) -> bool {
     let is_late = register.holder.is_some() && age > slowdown.stretch(LATE_AFTER);
@@ -78,7 +94,7 @@ fn may_need_failover(register: &Register, age: Duration, slowdown: Slowdown) -> 
 mod tests {
     use pgherd_core::cluster::{
         observation::MAX_GAP_MS,
-        register::{Holder, Term},
+        register::{Handover, Holder, Term},
     };
 
     use super::{super::decide::POLL_MS, *};
@@ -101,5 +117,14 @@ mod tests {
         assert_eq!([0, 60].map(|seconds| at(&sealing, seconds)), [true, false]);
         assert!(!may_need_failover(&Register::default(), Duration::from_secs(10), Slowdown::NONE), "a new cluster");
         assert!(!may_need_failover(&held, Duration::from_secs(10), Slowdown::MOST), "the renewals are slow too");
+    }
+
+    #[test]
+    fn a_switchover_does_not_count_as_a_lost_primary() {
+        let released = Register { released: true, ..Register::default() };
+        let handover = Some(Handover { target: None, reason: "a rollout".into(), retirement: None });
+        let planned = Register { handover, ..released.clone() };
+        let is_lost = |register| is_primary_lost(register, Duration::ZERO, Slowdown::NONE);
+        assert_eq!([&released, &planned].map(is_lost), [true, false]);
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! A failover does not wait for a write. The write goes on then, and no other one begins before it has ended, so that it can't
 //! replace a newer status.
+//!
+//! A status costs the API server more than all other requests of a failover. So it waits while many clusters fail over at once.
 
 use std::borrow::Cow;
 
@@ -19,13 +21,15 @@ use crate::{
     kubernetes::client::StatusGuard,
     postgres_cluster::{
         events::{decide_events, log_pause},
-        give_way::{Work, give_way_to_failover},
+        give_way::{Work, give_way_to_failover, is_crowded},
     },
     telemetry::error_chain,
 };
 
 /// After so many milliseconds the watch is believed whatever its version: versions go back when etcd is restored.
 const REMEMBERED_MS: u64 = 60_000;
+/// A status waits for the failovers of many clusters for at most so many milliseconds.
+const POSTPONED_MS: u64 = 20_000;
 
 /// A status patch that failed.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +47,8 @@ pub enum StatusError {
 pub struct StatusWriter {
     written: Option<Written>,
     running: Option<AbortOnDropHandle<Result<Written, StatusError>>>,
+    /// Since when a changed status has not been written because of other clusters' failovers.
+    postponed_at_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -94,6 +100,10 @@ impl StatusWriter {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             lease: Some(format!("{}/{}", settings.pod_namespace, settings.leader_lease)),
         });
+        let must_wait = status != published && is_crowded(context);
+        if self.postpone(must_wait, now) {
+            return Ok(false);
+        }
         if status == published {
             return Ok(true);
         }
@@ -110,6 +120,14 @@ impl StatusWriter {
         };
         self.running = Some(AbortOnDropHandle::new(tokio::spawn(write.in_current_span())));
         self.wait(context, cluster).await
+    }
+
+    /// True if a later round is to write the status.
+    fn postpone(&mut self, must_wait: bool, now: Now) -> bool {
+        let since_ms = self.postponed_at_ms.unwrap_or(now.monotonic_ms);
+        self.postponed_at_ms =
+            (must_wait && now.monotonic_ms.saturating_sub(since_ms) < POSTPONED_MS).then_some(since_ms);
+        self.postponed_at_ms.is_some()
     }
 
     /// False if the write goes on.
@@ -140,6 +158,22 @@ mod tests {
     };
 
     #[test]
+    fn a_status_waits_for_the_failovers_of_other_clusters_but_not_for_ever() {
+        let mut writer = StatusWriter::default();
+        for (must_wait, now_ms, is_postponed) in [
+            (false, 0, false),
+            (true, 1_000, true),
+            (false, 2_000, false),
+            (true, 3_000, true),
+            (true, 2_999 + POSTPONED_MS, true),
+            (true, 3_000 + POSTPONED_MS, false),
+            (true, 4_000 + POSTPONED_MS, true),
+        ] {
+            assert_eq!(writer.postpone(must_wait, at(now_ms)), is_postponed, "at {now_ms} ms");
+        }
+    }
+
+    #[test]
     fn a_watch_that_is_behind_does_not_bring_an_older_status_back() {
         let of_term = |term| PostgresClusterStatus { term: Some(term), ..PostgresClusterStatus::default() };
         for (version, now_ms, term) in [("99", 5, 2), ("100", 5, 1), ("101", 5, 1), ("99", REMEMBERED_MS, 1)] {
@@ -147,7 +181,7 @@ mod tests {
             let mut watched = cluster(MINIMAL);
             (watched.metadata.resource_version, watched.status) = (Some(version.to_owned()), Some(of_term(1)));
             assert_eq!(
-                StatusWriter { written, running: None }.catch_up(&watched, at(now_ms)).status,
+                StatusWriter { written, ..StatusWriter::default() }.catch_up(&watched, at(now_ms)).status,
                 Some(of_term(term)),
                 "{version}"
             );
