@@ -133,7 +133,7 @@ impl KnownSegments {
         let (folder, after) = (ObjectKind::Wal.folder(location), render_start(location, pass.from));
         let listing = Listing { prefix: &folder, after: after.as_deref(), ..Listing::default() };
         let (objects, token) = store.list_objects_page(listing, pass.token.clone()).await?;
-        let named = objects.iter().filter_map(|object| Some((parse_object(location, object)?, object.is_cold)));
+        let named = objects.iter().filter_map(|object| Some((parse_object(&folder, object)?, object.is_cold)));
         let named: Vec<(Position, bool)> = named.filter(|(position, _)| *position >= pass.from).collect();
         let positions = named.iter().map(|(position, _)| *position);
         self.is_unsorted |= !std::iter::once(pass.reached.saturating_sub(1)).chain(positions.clone()).is_sorted();
@@ -200,6 +200,6 @@ fn count(segments: &Runs) -> u128 {
 }
 
 /// None for anything but a whole segment at its proper key.
-fn parse_object(location: &ClusterLocation, object: &StoredObject) -> Option<Position> {
-    parse_key(location, &object.key).filter(|_| object.size > 0)
+fn parse_object(folder: &str, object: &StoredObject) -> Option<Position> {
+    parse_key(folder, &object.key).filter(|_| object.size > 0)
 }

@@ -166,7 +166,7 @@ impl WalListing {
     }
 
     fn has(&self, key: &str) -> bool {
-        match parse_key(&self.location, key) {
+        match parse_key(&self.folder, key) {
             Some(position) => if key.ends_with(AGE_SUFFIX) { &self.sealed } else { &self.plain }.contains(&position),
             None => key.strip_prefix(&self.folder).is_some_and(|path| self.others.contains_key(path)),
         }
@@ -176,9 +176,9 @@ impl WalListing {
     pub(crate) fn note(&mut self, key: &str, size: u64) -> Option<Position> {
         let path = key.strip_prefix(&self.folder)?;
         if self.last_key.as_deref() < Some(key) {
-            self.last_key = Some(key.to_owned());
+            key.clone_into(self.last_key.get_or_insert_default());
         }
-        let Some(position) = parse_key(&self.location, key).filter(|_| size > 0) else {
+        let Some(position) = parse_key(&self.folder, key).filter(|_| size > 0) else {
             // Objects of no kind are neither copied nor deleted, and there may be any number of them.
             if is_mirrored(&self.location, key) {
                 self.others.insert(path.to_owned(), size);
@@ -197,7 +197,7 @@ impl WalListing {
         if let Some(path) = key.strip_prefix(&self.folder) {
             self.others.remove(path);
         }
-        if let Some(position) = parse_key(&self.location, key) {
+        if let Some(position) = parse_key(&self.folder, key) {
             self.select_runs(key).remove(position..position + 1);
             self.cold.remove(position..position + 1);
         }

@@ -19,11 +19,16 @@ pub(crate) fn parse_position(name: &str) -> Option<Position> {
     Position::from_str_radix(name, 16).ok().filter(|_| is_segment)
 }
 
-/// None for anything but the proper key of a whole segment.
-pub(crate) fn parse_key(location: &ClusterLocation, key: &str) -> Option<Position> {
-    let key = key.strip_suffix(AGE_SUFFIX).unwrap_or(key);
-    let name = key.rsplit('/').next()?.strip_suffix(".zst")?;
-    parse_position(name).filter(|_| location.wal_key(name) == key)
+/// Reads a key of [`ClusterLocation::wal_key`] below `folder`, which is the archive's `wal/`. None for anything but a whole segment.
+///
+/// A long archive has millions of keys, so this allocates nothing.
+pub(crate) fn parse_key(folder: &str, key: &str) -> Option<Position> {
+    let path = key.strip_suffix(AGE_SUFFIX).unwrap_or(key).strip_prefix(folder)?.strip_suffix(".zst")?;
+    let (timeline, rest) = path.split_at_checked(8)?;
+    let (log, rest) = rest.strip_prefix('/')?.split_at_checked(8)?;
+    let name =
+        rest.strip_prefix('/').filter(|name| name.strip_prefix(timeline).is_some_and(|it| it.starts_with(log)))?;
+    parse_position(name)
 }
 
 /// The segment that holds `lsn`.
@@ -46,4 +51,30 @@ pub(crate) fn render_name(position: Position) -> String {
 pub(crate) fn render_start(location: &ClusterLocation, from: Position) -> Option<String> {
     // Without its suffix, the key sorts right before the segment's own.
     location.wal_key(&render_name(from)).strip_suffix(".zst").filter(|_| from != 0).map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{layout::ObjectKind, store::fake::FakeStore};
+
+    #[tokio::test]
+    async fn only_the_proper_key_of_a_whole_segment_has_a_position() {
+        let (location, name) = (FakeStore::start().location(), "0000000200000001000000FE");
+        let (folder, key) = (ObjectKind::Wal.folder(&location), location.wal_key(name));
+        for proper in [&key, &location.sealed_wal_key(name).unwrap()] {
+            assert_eq!(parse_key(&folder, proper), Some(0x2_0000_0001_0000_00FE), "{proper}");
+        }
+        for other in [
+            key.replace("/00000002/", "/00000003/"),
+            key.replace("/00000001/", "/00000002/"),
+            key.replace("/00000001/", "/00000001/more/"),
+            key.replace(".zst", ""),
+            key.replace("/wal/", "/wal/ü"),
+            location.wal_key(&format!("{name}.partial")),
+            location.wal_key("00000002.history"),
+        ] {
+            assert_eq!(parse_key(&folder, &other), None, "{other}");
+        }
+    }
 }
