@@ -17,7 +17,7 @@ use super::{
 pub(crate) type Notes = BTreeMap<String, String>;
 
 /// One page of a listing, and the token of the next page if there is one.
-pub(super) type Page = (Vec<StoredObject>, Option<String>);
+pub(super) type Page<T = StoredObject> = (Vec<T>, Option<String>);
 
 /// What the store says of an object without sending it.
 #[derive(Debug)]
@@ -62,8 +62,8 @@ pub(super) trait Backend: Debug + Send + Sync {
     /// The names of the folders directly below `prefix` that hold an object, in any order.
     async fn list_dirs(&self, prefix: &str) -> Result<Vec<String>, StoreError>;
 
-    /// The same, but it may name empty folders too if that saves requests.
-    async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError>;
+    /// One page of the same names. It may name empty folders too if that saves requests.
+    async fn list_dirs_page(&self, prefix: &str, token: Option<String>) -> Result<Page<String>, StoreError>;
 
     /// `None` only if the bucket exists and the object does not.
     async fn head(&self, key: &str) -> Result<Option<Head>, StoreError>;

@@ -1,5 +1,10 @@
 //! Listings: whole, page by page, or of folders.
 
+use futures::{
+    StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
+
 use super::{ObjectStore, StoreError, StoredObject};
 
 /// Which keys are listed.
@@ -76,10 +81,20 @@ impl ObjectStore {
 
     /// [`Self::list_dirs`] for a caller that looks into each folder anyway. This saves a request for each folder, and may name empty ones.
     pub(crate) async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
-        let mut names = self.retry(|| self.backend.list_dirs_even_empty(prefix)).await?;
+        let mut names = self.stream_dirs(prefix).try_collect::<Vec<_>>().await?;
         names.sort();
         names.dedup();
         Ok(names)
+    }
+
+    /// The same names in the store's own order. A page is requested when its first name is needed.
+    pub(crate) fn stream_dirs(&self, prefix: &str) -> BoxStream<'static, Result<String, StoreError>> {
+        let request = |next: Option<(Self, String, Option<String>)>| async move {
+            let Some((store, prefix, token)) = next else { return Ok::<_, StoreError>(None) };
+            let (names, token) = store.retry(|| store.backend.list_dirs_page(&prefix, token.clone())).await?;
+            Ok(Some((stream::iter(names).map(Ok), token.is_some().then_some((store, prefix, token)))))
+        };
+        stream::try_unfold(Some((self.clone(), prefix.to_owned(), None)), request).try_flatten().boxed()
     }
 
     /// Whether the store refuses to read the object until somebody restores it from an archive class. `None` when there is no such

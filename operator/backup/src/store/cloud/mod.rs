@@ -228,8 +228,8 @@ impl Backend for CloudStore {
         self.list_used_folders(prefix).await
     }
 
-    async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
-        self.list_all_folders(prefix).await
+    async fn list_dirs_page(&self, prefix: &str, _token: Option<String>) -> Result<Page<String>, StoreError> {
+        Ok((self.list_all_folders(prefix).await?, None))
     }
 
     async fn head(&self, key: &str) -> Result<Option<Head>, StoreError> {

@@ -41,7 +41,7 @@ impl S3 {
         with_restores: bool,
     ) -> Result<Page, StoreError> {
         let (page, next) = self.send(listing, token, with_restores).await?;
-        Ok((page.contents().iter().filter_map(describe).collect(), next))
+        Ok((page.contents.into_iter().flatten().filter_map(describe).collect(), next))
     }
 
     /// One page, and the token of the next one. Some stores call a page truncated and give no token, so its last key then takes that place.
@@ -105,30 +105,36 @@ impl S3 {
         }
     }
 
-    pub(super) async fn request_dirs(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
-        let (listing, mut names, mut token) =
-            (Listing { prefix, is_shallow: true, ..Listing::default() }, Vec::new(), None);
-        loop {
-            let (page, next) = self.send(listing, token, false).await?;
-            let folders = page.common_prefixes().iter().filter_map(|folder| folder.prefix()?.strip_prefix(prefix));
-            names.extend(folders.map(|name| name.trim_end_matches('/').to_owned()));
-            if next.is_none() {
-                return Ok(names);
-            }
+    async fn request_dirs(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
+        let (mut names, mut token) = self.request_dirs_page(prefix, None).await?;
+        while token.is_some() {
+            let (more, next) = self.request_dirs_page(prefix, token).await?;
+            names.extend(more);
             token = next;
         }
+        Ok(names)
+    }
+
+    pub(super) async fn request_dirs_page(
+        &self,
+        prefix: &str,
+        token: Option<String>,
+    ) -> Result<Page<String>, StoreError> {
+        let (page, next) = self.send(Listing { prefix, is_shallow: true, ..Listing::default() }, token, false).await?;
+        let folders = page.common_prefixes().iter().filter_map(|folder| folder.prefix()?.strip_prefix(prefix));
+        Ok((folders.map(|name| name.trim_end_matches('/').to_owned()).collect(), next))
     }
 }
 
-fn describe(object: &Object) -> Option<StoredObject> {
+fn describe(object: Object) -> Option<StoredObject> {
     let is_archived =
         matches!(object.storage_class(), Some(ObjectStorageClass::Glacier | ObjectStorageClass::DeepArchive));
     let is_restored = object.restore_status().is_some_and(|status| status.restore_expiry_date().is_some());
     Some(StoredObject {
-        key: object.key()?.to_owned(),
         size: u64::try_from(object.size().unwrap_or(0)).unwrap_or(0),
         modified: object.last_modified().and_then(|time| Timestamp::from_second(time.secs()).ok()),
-        etag: object.e_tag().map(str::to_owned),
+        key: object.key?,
+        etag: object.e_tag,
         is_cold: is_archived && !is_restored,
     })
 }

@@ -91,8 +91,8 @@ impl Backend for S3 {
         self.list_used_folders(prefix).await
     }
 
-    async fn list_dirs_even_empty(&self, prefix: &str) -> Result<Vec<String>, StoreError> {
-        self.request_dirs(prefix).await
+    async fn list_dirs_page(&self, prefix: &str, token: Option<String>) -> Result<Page<String>, StoreError> {
+        self.request_dirs_page(prefix, token).await
     }
 
     async fn head(&self, key: &str) -> Result<Option<Head>, StoreError> {

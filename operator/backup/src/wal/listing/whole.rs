@@ -2,7 +2,12 @@
 //!
 //! The names of the folders only say where to cut. The ranges cover all keys, so a folder that is not named hides nothing.
 
-use futures::{StreamExt, TryStreamExt, stream};
+use std::future::ready;
+
+use futures::{
+    FutureExt, StreamExt, TryStreamExt,
+    stream::{self, BoxStream},
+};
 use pgherd_core::backup::record::ClusterLocation;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -12,9 +17,9 @@ use crate::store::{Listing, ObjectStore, StoreError};
 /// An archive with no more pages is listed in one row, which takes the fewest requests.
 const SHORT_PAGES: usize = 4;
 /// Each range holds one page in memory, which takes about a megabyte while it is read.
-const MOST_RANGES: usize = 64;
+const RANGES_AT_ONCE: usize = 64;
 /// The last page of a range reaches into the next one. So many folders of the usual 256 segments just fill ten pages, and waste little.
-const FOLDERS_IN_A_STEP: usize = 39;
+const FOLDERS_IN_A_RANGE: usize = 39;
 const TIMELINES_AT_ONCE: usize = 8;
 
 impl WalListing {
@@ -37,37 +42,46 @@ impl WalListing {
 
     /// False if the store can't list ranges. All that was noted until then is still true.
     async fn list_rest_in_ranges(&mut self, store: &ObjectStore) -> Result<bool, StoreError> {
-        let Some(reached) = self.last_key.clone() else { return Ok(false) };
-        let mut folders = self.list_subfolders(store).await?;
-        folders.retain(|folder| *folder > reached);
-        let step = folders.len().div_ceil(MOST_RANGES).max(1).next_multiple_of(FOLDERS_IN_A_STEP);
-        let starts = Vec::from_iter([reached].into_iter().chain(folders.into_iter().step_by(step).skip(1)));
+        let Some(mut after) = self.last_key.clone() else { return Ok(false) };
+        let cuts = self.stream_cuts(store, after.clone()).await?;
+        let (empty, store) = (Self::empty(&self.location), store.clone());
         // Each range has a task, because reading the pages takes more than one processor.
-        let start = |(index, after): (usize, &String)| {
-            let range =
-                Self::empty(&self.location).list_range(store.clone(), after.clone(), starts.get(index + 1).cloned());
-            AbortOnDropHandle::new(tokio::spawn(range))
+        let start = move |end: Option<String>| {
+            let after = std::mem::replace(&mut after, end.clone().unwrap_or_default());
+            AbortOnDropHandle::new(tokio::spawn(empty.clone().list_range(store.clone(), after, end))).map(Ok)
         };
-        for task in Vec::from_iter(starts.iter().enumerate().map(start)) {
-            let Ok(found) = task.await else { return Ok(false) };
+        let ends = cuts.map_ok(Some).chain(stream::once(ready(Ok(None))));
+        let mut ranges = ends.map_ok(start).try_buffered(RANGES_AT_ONCE).boxed();
+        while let Some(ended) = ranges.try_next().await? {
+            let Ok(found) = ended else { return Ok(false) };
             let Some(found) = found? else { return Ok(false) };
             self.absorb(found);
         }
         Ok(true)
     }
 
-    /// The beginnings of the keys in each folder of each timeline, sorted.
-    async fn list_subfolders(&self, store: &ObjectStore) -> Result<Vec<String>, StoreError> {
-        let timelines = store.list_dirs_even_empty(&self.folder).await?;
-        let prefixes = Vec::from_iter(timelines.iter().map(|timeline| format!("{}{timeline}/", self.folder)));
-        let list = |prefix: String| async move {
-            let names = store.list_dirs_even_empty(&prefix).await?;
-            Ok::<_, StoreError>(Vec::from_iter(names.iter().map(|name| format!("{prefix}{name}/"))))
+    /// The keys behind `reached` at which ranges end, in ascending order. The first ranges are listed while further folders are.
+    async fn stream_cuts(
+        &self,
+        store: &ObjectStore,
+        mut reached: String,
+    ) -> Result<BoxStream<'static, Result<String, StoreError>>, StoreError> {
+        let open = |timeline: String| {
+            let prefix = format!("{}{timeline}/", self.folder);
+            let mut folders = store.stream_dirs(&prefix).map_ok(move |name| format!("{prefix}{name}/"));
+            async move { stream::iter(folders.next().await).chain(folders) }
         };
-        let mut folders: Vec<String> =
-            stream::iter(prefixes).map(list).buffered(TIMELINES_AT_ONCE).try_concat().await?;
-        folders.sort();
-        Ok(folders)
+        let timelines = Vec::from_iter(store.list_dirs_even_empty(&self.folder).await?.into_iter().map(open));
+        let mut passed = 0;
+        let is_cut = move |folder: &String| {
+            let is_further = *folder > reached;
+            if is_further {
+                reached.clone_from(folder);
+                passed += 1;
+            }
+            ready(is_further && passed > 1 && passed % FOLDERS_IN_A_RANGE == 1)
+        };
+        Ok(stream::iter(timelines).buffered(TIMELINES_AT_ONCE).flatten().try_filter(is_cut).boxed())
     }
 
     /// Lists from behind `after` until it has passed `end`. None if the store does not keep to `after` or to the order of keys, or
