@@ -66,7 +66,7 @@ pub trait Postgres: Send + Sync {
     async fn change_role(&self, role: &Role) -> Result<(), PostgresError>;
     /// Does the work of [`LocalSession::repair_access`] on a stopped primary that has refused the agent with this error.
     async fn repair_access_alone(&self, role: &Role, refusal: &SqlError) -> Result<(), PostgresError>;
-    /// Has the server read its certificates again.
+    /// Has the server read its certificates again. In a recovery, it also looks for WAL at once.
     async fn reload(&self);
     /// A session on the server, whose every question may take so long.
     async fn connect(&self, time_limit: Duration) -> Result<Box<dyn LocalSession>, SqlError>;

@@ -53,6 +53,7 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     if watch.note_demand(demand.as_ref()) {
         agent.hurry();
     }
+    let had_token = followed.handover.is_some();
     let found = advance(agent, &mut followed, &mut watch).await;
     let verdict = match (&demand, &found) {
         (None, _) => None,
@@ -71,6 +72,10 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     let has_token = matches!(&demand, Some(Demand::Handover(token)) if followed.handover.as_ref() == Some(token));
     if has_token {
         stream::held::release_all(agent, &followed).await;
+    }
+    if has_token && !had_token {
+        // A reload ends PostgreSQL's pause between two looks for WAL.
+        agent.server.postgres.reload().await;
     }
     if !is_met && (has_token || matches!((&demand, &verdict), (Some(Demand::Shutdown(_)), Some(Verdict::Pending(_))))) {
         hurry_replay(agent).await;

@@ -63,6 +63,8 @@ pub async fn join(agent: &Agent, register: &Register, pod: &str) -> Result<(), S
         Comparison::Same(timeline) => {
             remove_histories_above(&layout.pgdata, timeline)?;
             followed.complete(agent, &LocalState::new((agent.name_member)())).await?;
+            // Unlike a fresh copy, this data lacks only the primary's newest WAL, and commits may wait for it.
+            agent.server.note_upstream_met();
             show_kept(agent, format!("the standby's data lies on the history of {pod}, so it was kept"));
             return Ok(());
         }
