@@ -21,13 +21,17 @@ use crate::{
         load::LoadWatch,
     },
     postgres::{interface::LocalSession, own_access::OwnAccess, probe::Sample, sql::SqlError},
-    state::{agent::Agent, server::Server, status},
+    state::{agent::Agent, calm::Calm, server::Server, status},
     volume,
     volume::folders::read_entries,
 };
 
 /// PostgreSQL is asked this often.
 const SAMPLE_EVERY: Duration = Duration::from_millis(400);
+/// An idle server is asked this often. The test write to the disk comes at the same moment, so the agent wakes up only once.
+const SAMPLE_IDLE_EVERY: Duration = Duration::from_secs(1);
+/// After a longer silence of the primary, that pause would delay the news that it is silent.
+const IDLE_SILENCE_MS: u64 = 2_000;
 /// While it starts, or its primary is silent: who waits for it is told at once.
 const SAMPLE_SOON: Duration = Duration::from_millis(100);
 /// An idle primary is heard at half of the timeout between the instances.
@@ -47,9 +51,10 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
     let (mut lag, mut access) = (LagWatch::default(), AccessWatch::default());
     let (mut answered, mut tries) = (0, (0, 0_u32));
     let (mut bound, mut load) = (FIRST_TIMEOUT, LoadWatch::new(&agent));
+    let mut calm = Calm::default();
     loop {
         let generation = server.postgres.generation();
-        let mut pause = agent.pace(SAMPLE_EVERY);
+        let (mut pause, mut is_idle) = (agent.pace(SAMPLE_EVERY), false);
         status::show_config(&agent);
         if session.as_ref().is_some_and(|open| open.generation() != generation) {
             session = None;
@@ -66,6 +71,7 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
                 if sample.receiver.as_ref().is_some_and(|receiver| receiver.silent_ms > KEEPALIVE_MS) {
                     pause = SAMPLE_SOON;
                 }
+                is_idle = load.is_asleep() && is_still(server.last_sample().as_ref(), &sample);
                 server.publish_sample(sample);
                 if answered != generation {
                     answered = generation;
@@ -86,6 +92,10 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
                 }
             }
         }
+        if is_idle && pause == SAMPLE_EVERY {
+            calm.rest(&agent, pause, SAMPLE_IDLE_EVERY).await;
+            continue;
+        }
         let next = agent.tick(pause);
         // A short pause means that a failover may be waiting for the next sample.
         if let Some(session) = session.as_deref().filter(|_| pause == SAMPLE_EVERY && load.is_due()) {
@@ -93,6 +103,12 @@ pub async fn keep_sampling(agent: Arc<Agent>) {
         }
         next.await;
     }
+}
+
+/// No WAL was written or replayed between the samples, and a replica has heard of its primary a moment ago.
+fn is_still(before: Option<&Sample>, now: &Sample) -> bool {
+    before.is_some_and(|before| before.replayed == now.received)
+        && now.receiver.as_ref().is_none_or(|receiver| receiver.silent_ms <= IDLE_SILENCE_MS)
 }
 
 /// None while no server is meant to run.

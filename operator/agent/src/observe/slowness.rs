@@ -12,7 +12,6 @@ use pgherd_core::{
         slowness::{RECOVERING_MS, SLOW_MS, Silences, find_slowness, find_stall},
     },
 };
-use tokio::time::timeout;
 
 use crate::{
     base::clock::Boottime,
@@ -46,8 +45,11 @@ pub async fn keep_watching(agent: Arc<Agent>) {
             shown = slowness;
         }
         give_up_if_confirmed(&agent).await;
-        // Either end of the wait leads to the next check.
-        let _ = timeout(CHECK_EVERY, register.changed()).await;
+        tokio::select! {
+            biased;
+            Ok(()) = register.changed() => {}
+            () = agent.tick(CHECK_EVERY) => {}
+        }
     }
 }
 

@@ -6,19 +6,20 @@ use std::time::Duration;
 use pgherd_core::{agent_api::Phase, cluster::register::Register};
 use tokio::time::{Instant, sleep};
 
-use super::calm::Calm;
 use crate::{
     base::{causes::describe_chain, clock::wall_time},
     decide::{DataView, LocalInput, LocalStep, PostgresView, decide_local, is_for_primaries, retries::Retries},
     lease::holding::LeaseError,
     postgres::{config::Role, process::ProcessState},
-    state::{agent::Agent, error::StepError},
+    state::{agent::Agent, calm::Calm, error::StepError},
     steps::{self, content::observe_data, follow, standby, stop, used_restores},
     volume,
 };
 
 /// It looks at least this often, unless the instance is [`Calm`].
 const TURN: Duration = Duration::from_millis(500);
+/// A calm instance looks at its files this often.
+const CALM_TURN: Duration = Duration::from_secs(2);
 /// The longest pause after a step that failed.
 const MAX_BACKOFF: Duration = Duration::from_secs(15);
 /// The first pause when something else is waited for, such as the promotion of the instance to follow.
@@ -47,7 +48,7 @@ pub async fn run(agent: &Agent) {
         tokio::select! {
             biased;
             () = agent.shutdown.cancelled() => return,
-            () = calm.rest(agent, TURN), if pause == TURN => {}
+            () = calm.rest(agent, TURN, CALM_TURN), if pause == TURN => {}
             () = sleep(pause), if pause != TURN => {}
             // A server that ends wakes the loop: one that was started in vain must not cut the pause after that short.
             () = agent.wake.notified(), if pause <= MAX_WAIT => {}

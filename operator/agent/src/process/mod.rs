@@ -1,6 +1,5 @@
 //! The agent's two processes. The supervisor is PID 1 and the fence. Its child starts all tasks, and then runs the control loop.
 
-mod calm;
 pub mod control_loop;
 pub mod install;
 pub mod run;

@@ -3,6 +3,7 @@
 pub mod admission;
 pub mod agent;
 pub mod archive;
+pub(crate) mod calm;
 pub mod error;
 pub(crate) mod housekeeping;
 pub mod load;

@@ -105,6 +105,11 @@ impl LoadWatch {
         }
     }
 
+    /// No client has been active for a while.
+    pub(super) fn is_asleep(&self) -> bool {
+        self.watching.is_none()
+    }
+
     pub(super) fn is_due(&self) -> bool {
         self.watching.as_ref().is_some_and(|watching| Boottime::now() >= watching.due_at)
     }

@@ -1,30 +1,28 @@
-//! Lets the control loop rest longer while an instance only serves. Each turn reads dozens of files, which is much of an idle instance's
-//! work. Any change of the status ends the rest at once, so the loop reacts to a sample no later than it would otherwise.
+//! Lets a periodic task rest longer while an instance only serves. The turns of the control loop and the samples are most of an idle
+//! instance's work. Any change of the status ends the rest at once, so the task reacts to it no later than it would otherwise.
 
 use std::time::Duration;
 
 use pgherd_core::agent_api::{InstanceStatus, Phase};
 use tokio::time::Instant;
 
-use crate::state::agent::Agent;
+use super::agent::Agent;
 
 /// The status must have stayed the same for this long. Some steps wait for a time after a change, and must not be late.
 const CALM_AFTER: Duration = Duration::from_secs(20);
-/// A calm instance looks at its files this often.
-const CALM_TURN: Duration = Duration::from_secs(2);
 
 /// The digest of a settled status, and when it was first seen.
 #[derive(Debug, Default)]
-pub(super) struct Calm(Option<(u64, Instant)>);
+pub(crate) struct Calm(Option<(u64, Instant)>);
 
 impl Calm {
-    /// Waits for the next turn, which comes within `usual` unless the instance is calm.
-    pub(super) async fn rest(&mut self, agent: &Agent, usual: Duration) {
+    /// Waits for the next turn, which comes within `usual`, or within `longer` if the instance is calm.
+    pub(crate) async fn rest(&mut self, agent: &Agent, usual: Duration, longer: Duration) {
         let Some(digest) = self.note(&agent.board.status(), Instant::now()) else { return agent.tick(usual).await };
         tokio::select! {
             biased;
             _ = agent.board.await_change(digest) => {}
-            () = agent.tick(CALM_TURN) => {}
+            () = agent.tick(longer) => {}
         }
     }
 
