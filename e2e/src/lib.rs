@@ -6,6 +6,7 @@
 pub mod advice;
 pub mod appends;
 pub mod certificates;
+pub mod cloudnative_pg;
 pub mod cluster;
 pub mod containers;
 pub mod control_plane;

@@ -44,7 +44,7 @@ async fn a_cluster_moves_in_under_a_writer_and_moves_back() -> Result<()> {
         let source = Source::create(client, namespace).await?;
         // The login is the only thing that the move adds to the data.
         kill_after(namespace, PREPARATION, "the login").await?;
-        let fixture = Fixture::load_into(namespace, &source.primary().await?).await?;
+        let fixture = Fixture::load_into(namespace, &source.old.primary().await?).await?;
         tokio::select! {
             ended = source.keep_loading() => return ended,
             prepared = call_plugin(namespace, PREPARATION) => claim_end(&prepared?, 2, "add --confirm shop")?,
@@ -52,7 +52,7 @@ async fn a_cluster_moves_in_under_a_writer_and_moves_back() -> Result<()> {
         let writer = source.start_writer().await?;
 
         writer.reset_gap().await?;
-        source.switch_over().await?;
+        source.old.switch_over().await?;
         let own_pause = writer.wait_progress(20).await?.longest_gap_ms;
         writer.reset_gap().await?;
         let moved = call_plugin(namespace, WHOLE_MOVE).await?;
@@ -71,7 +71,7 @@ async fn a_cluster_moves_in_under_a_writer_and_moves_back() -> Result<()> {
         source.hand_back().await?;
         source.require_writers(&[OLD]).await?;
         source::check_rows(&writer).await?;
-        fixture.check(namespace, &source.primary().await?).await?;
+        fixture.check(namespace, &source.old.primary().await?).await?;
         // The old cluster has the newer data now.
         claim_end(&call_plugin(namespace, WHOLE_MOVE).await?, 5, "both stay as they are")?;
         source.require_writers(&[OLD]).await

@@ -4,65 +4,40 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client};
 use pgherd_e2e::{
     Result,
+    cloudnative_pg::PeerCluster,
     cluster::{Cluster, TIMEOUT},
-    kubectl::{apply, kubectl, run},
+    kubectl::{apply, run},
     postgres::{major, psql},
     realistic::check_whole_copy,
     wait::{Polled, until},
     writer::WriterPod,
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::checks::claim;
 
 pub(super) const OLD: &str = "shop";
 pub(super) const NEW: &str = "shop-pg";
-const OBJECT: &str = "clusters.postgresql.cnpg.io/shop";
-const HEALTHY: &str = "Cluster in healthy state";
 
 pub(super) struct Source {
     namespace: String,
+    /// The cluster of CloudNativePG.
+    pub old: PeerCluster,
     /// The cluster that `move-in` creates.
     pub new: Cluster,
 }
 
 impl Source {
     pub(super) async fn create(client: &Client, namespace: &str) -> Result<Self> {
-        // The tests' admission rules are for pgherd's pods.
-        kubectl(namespace, &["label", "namespace", namespace, "pgherd.dev/rules-"]).await?;
-        apply(namespace, &include_str!("source.yaml").replace("MAJOR", &major())).await?;
-        let source = Self { namespace: namespace.to_owned(), new: Cluster::new(client, namespace, NEW) };
-        source.wait_healthy(|_| true).await?;
-        Ok(source)
-    }
-
-    async fn status(&self) -> Result<Value> {
-        let object: Value = serde_json::from_str(&kubectl(&self.namespace, &["get", OBJECT, "-o", "json"]).await?)?;
-        Ok(object["status"].clone())
-    }
-
-    pub(super) async fn primary(&self) -> Result<String> {
-        Ok(self.status().await?["currentPrimary"].as_str().ok_or("the source has no primary")?.to_owned())
-    }
-
-    async fn patch(&self, flags: &[&str], patch: Value) -> Result<()> {
-        let patch = patch.to_string();
-        kubectl(&self.namespace, &[&["patch", OBJECT, "--type=merge", "-p", &patch], flags].concat()).await.map(drop)
-    }
-
-    async fn wait_healthy(&self, holds: impl Fn(&Value) -> bool) -> Result<()> {
-        until("a healthy source", TIMEOUT, async || {
-            let status = self.status().await?;
-            let is_healthy = status["phase"] == HEALTHY && status["readyInstances"] == 2 && holds(&status);
-            Ok(Polled::done_if(is_healthy, || format!("{} {}", status["phase"], status["phaseReason"])))
-        })
-        .await
+        apply(namespace, &include_str!("workload.yaml").replace("MAJOR", &major())).await?;
+        let old = PeerCluster::create(namespace, OLD, json!({"instances": 2, "storage": {"size": "1Gi"}})).await?;
+        Ok(Self { namespace: namespace.to_owned(), old, new: Cluster::new(client, namespace, NEW) })
     }
 
     /// Writes to the source until the future is dropped.
     pub(super) async fn keep_loading(&self) -> Result<()> {
         let sql = "CREATE TABLE IF NOT EXISTS load (id int); INSERT INTO load SELECT generate_series(1, 10000); SELECT pg_sleep(0.5)";
-        let primary = self.primary().await?;
+        let primary = self.old.primary().await?;
         loop {
             psql(&self.namespace, &primary, "app", sql).await?;
         }
@@ -89,19 +64,10 @@ impl Source {
         .await
     }
 
-    /// CloudNativePG's own switchover. Its plugin asks for one through the status too.
-    pub(super) async fn switch_over(&self) -> Result<()> {
-        let target = if self.primary().await? == "shop-1" { "shop-2" } else { "shop-1" };
-        let now = jiff::Timestamp::now().strftime("%FT%T%.6fZ").to_string();
-        let status = json!({"targetPrimary": target, "targetPrimaryTimestamp": now, "phase": "Switchover in progress"});
-        self.patch(&["--subresource=status"], json!({"status": status})).await?;
-        self.wait_healthy(|status| status["currentPrimary"] == target).await
-    }
-
     /// What a call leaves behind that is killed right after its fence.
     pub(super) async fn fence_as_interrupted_move(&self) -> Result<()> {
         let annotations = json!({"cnpg.io/fencedInstances": r#"["*"]"#, "pgherd.dev/move-in": "shop-pg/killed"});
-        self.patch(&[], json!({"metadata": {"annotations": annotations}})).await
+        self.old.patch(&[], json!({"metadata": {"annotations": annotations}})).await
     }
 
     /// The cluster of each instance that runs as a primary. An instance without a server does not answer.
@@ -144,7 +110,7 @@ impl Source {
         let primary = self.new.primary().await?;
         let end = psql(&self.namespace, &primary, "postgres", "SELECT pg_current_wal_lsn()").await?;
         self.wait_true(&format!("SELECT pg_last_wal_replay_lsn() >= '{end}'")).await?;
-        check_whole_copy(&self.namespace, &primary, &self.primary().await?).await?;
+        check_whole_copy(&self.namespace, &primary, &self.old.primary().await?).await?;
         writer.set_paused(false).await
     }
 
@@ -154,7 +120,7 @@ impl Source {
         let script = format!(
             "read -r PGPASSWORD; export PGPASSWORD; psql -Atc 'SELECT 1' 'host={cluster}-rw user=app sslmode=disable'"
         );
-        let (primary, input) = (self.primary().await?, format!("{}\n", String::from_utf8(password.0)?));
+        let (primary, input) = (self.old.primary().await?, format!("{}\n", String::from_utf8(password.0)?));
         let arguments = ["-n", &self.namespace, "exec", "-i", &primary, "-c", "postgres", "--", "sh", "-c", &script];
         Ok(run("kubectl", &arguments, Some(&input)).await?.trim() == "1")
     }
@@ -172,15 +138,15 @@ impl Source {
         })
         .await?;
         self.wait_true(&format!("SELECT pg_last_wal_replay_lsn() - '{checkpoint}' BETWEEN 1 AND 200")).await?;
-        self.patch(&[], json!({"spec": {"replica": {"enabled": false}, "smartShutdownTimeout": 1}})).await?;
+        self.old.patch(&[], json!({"spec": {"replica": {"enabled": false}, "smartShutdownTimeout": 1}})).await?;
         // CloudNativePG restarts its primary once more for this setting.
         self.wait_true("SELECT NOT pg_is_in_recovery() AND current_setting('archive_mode') = 'on'").await?;
-        self.wait_healthy(|_| true).await
+        self.old.wait_healthy(|_| true).await
     }
 
     async fn wait_true(&self, query: &str) -> Result<()> {
         until(query, TIMEOUT, async || {
-            let answer = psql(&self.namespace, &self.primary().await?, "postgres", query).await?;
+            let answer = psql(&self.namespace, &self.old.primary().await?, "postgres", query).await?;
             Ok(Polled::done_if(answer == "t", || answer))
         })
         .await

@@ -1,14 +1,3 @@
-apiVersion: postgresql.cnpg.io/v1
-kind: Cluster
-metadata: {name: shop}
-spec:
-  instances: 2
-  imageName: localhost/pgherd-postgres:MAJOR
-  imagePullPolicy: IfNotPresent
-  postgresUID: 999
-  postgresGID: 999
-  storage: {size: 1Gi}
----
 # move-in must name this workload. It needs no pod for that.
 apiVersion: apps/v1
 kind: Deployment
