@@ -2,6 +2,7 @@
 //! earlier operator returns, and this one takes over again. A pooler and a migration have clients of their own meanwhile.
 
 mod following;
+mod old_defaults;
 mod pooled;
 mod stuck_archives;
 
@@ -22,14 +23,15 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
-use self::{following::Following, pooled::Pooled};
+use self::{following::Following, old_defaults::OldDefaults, pooled::Pooled};
 use crate::{
     object_store::{single, take_backup, wait_archived},
     scene::{claim, postmasters},
 };
 
 const NAMESPACE: &str = "operator-upgrade";
-const NAMESPACES: [&str; 4] = [NAMESPACE, stuck_archives::NAMESPACE, pooled::NAMESPACE, following::NAMESPACE];
+const NAMESPACES: [&str; 5] =
+    [NAMESPACE, stuck_archives::NAMESPACE, pooled::NAMESPACE, following::NAMESPACE, old_defaults::NAMESPACE];
 const DIGEST: &str = "SELECT count(*) || ' ' || sum(hashtext(l::text)::bigint) FROM ledger l";
 /// For so long the new operator is watched for a restart that it must not make.
 const WATCH: Duration = Duration::from_secs(15);
@@ -82,7 +84,8 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     let backup_id = take_backup(&cluster, "earlier").await?;
     wait_archived(&cluster).await?;
 
-    let (pooled, following) = tokio::try_join!(Pooled::prepare(client), Following::prepare(client))?;
+    let (pooled, following, old_defaults) =
+        tokio::try_join!(Pooled::prepare(client), Following::prepare(client), OldDefaults::prepare(client))?;
 
     let check_after = async |what: &str| check_rows(&writer, what).await;
     writer.reset_gap().await?;
@@ -97,7 +100,7 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
         check_after("failover among the other version's agents").await?;
         restart(&cluster).await?;
         check_after("restart of all instances").await?;
-        tokio::try_join!(pooled.check(&former_poolers), following.check())?;
+        tokio::try_join!(pooled.check(&former_poolers), following.check(), old_defaults.check(step))?;
         if step == "upgrade" {
             tokio::try_join!(stuck_archives::check(&forked), stuck_archives::check(&expired))?;
         }
@@ -105,7 +108,9 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     writer.stop().await?;
     following.finish().await?;
     restore(&cluster, &backup_id).await?;
-    store::forget(&format!("{}/", stuck_archives::NAMESPACE)).await?;
+    for namespace in [stuck_archives::NAMESPACE, old_defaults::NAMESPACE] {
+        store::forget(&format!("{namespace}/")).await?;
+    }
     store::forget(&format!("{NAMESPACE}/")).await
 }
 
