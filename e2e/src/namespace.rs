@@ -107,9 +107,9 @@ where
 }
 
 /// As [`with_namespace`], for a test with two sides.
-pub(crate) async fn with_two_namespaces(
-    [first, second]: [&str; 2],
-    test: impl AsyncFnOnce() -> Result<()>,
-) -> Result<()> {
+///
+/// # Errors
+/// As [`with_namespace`].
+pub async fn with_two_namespaces([first, second]: [&str; 2], test: impl AsyncFnOnce() -> Result<()>) -> Result<()> {
     Box::pin(with_namespace(first, async |_| with_namespace(second, async |_| test().await).await)).await
 }

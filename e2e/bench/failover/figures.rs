@@ -72,7 +72,6 @@ struct Summary<'a> {
     goal_p95_ms: u64,
     /// None where nothing was measured.
     goal_met: Option<bool>,
-    cloud_native_pg: &'a str,
     detect_median_ms: Option<u64>,
     seal_median_ms: Option<u64>,
     promote_median_ms: Option<u64>,
@@ -128,7 +127,6 @@ impl Figures {
             max_ms: percentile(&gaps, 100),
             goal_p95_ms: self.way.goal_p95_ms(),
             goal_met: p95.map(|p95| p95 <= self.way.goal_p95_ms()),
-            cloud_native_pg: self.way.peer(),
             detect_median_ms: median(|run| run.detect_ms),
             seal_median_ms: median(|run| run.seal_ms),
             promote_median_ms: median(|run| run.promote_ms),
@@ -152,20 +150,19 @@ pub(crate) fn keep(all: &[Figures], mode: &str) -> Result<()> {
 /// The table for people, in milliseconds.
 pub(crate) fn render(all: &[Figures]) -> String {
     let mut lines = vec![
-        "| way | runs | median | p95 | max | goal p95 | CloudNativePG | detect, seal, promote, route (medians) | lost |".to_string(),
-        "|---|---|---|---|---|---|---|---|---|".to_string(),
+        "| way | runs | median | p95 | max | goal p95 | detect, seal, promote, route (medians) | lost |".to_string(),
+        "|---|---|---|---|---|---|---|---|".to_string(),
     ];
     let text = |value: Option<u64>| value.map_or_else(|| "-".to_string(), |value| value.to_string());
     for summary in all.iter().map(Figures::summarise) {
         lines.push(format!(
-            "| {} | {} | {} | {} | {} | {} | {} | {}, {}, {}, {} | {} |{}",
+            "| {} | {} | {} | {} | {} | {} | {}, {}, {}, {} | {} |{}",
             summary.way,
             summary.runs,
             text(summary.median_ms),
             text(summary.p95_ms),
             text(summary.max_ms),
             summary.goal_p95_ms,
-            summary.cloud_native_pg,
             text(summary.detect_median_ms),
             text(summary.seal_median_ms),
             text(summary.promote_median_ms),

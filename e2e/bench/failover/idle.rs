@@ -20,8 +20,8 @@ use crate::processor::ProcessorTime;
 pub(crate) const NAME: &str = "idle";
 const NAMESPACE: &str = "bench-idle";
 /// A new instance does some work only once, and hurries for its first seconds.
-const SETTLE: Duration = Duration::from_secs(40);
-const RUN: Duration = Duration::from_secs(30);
+pub(crate) const SETTLE: Duration = Duration::from_secs(40);
+pub(crate) const RUN: Duration = Duration::from_secs(30);
 
 pub(crate) async fn measure(client: &kube::Client, runs: u32) -> Result<()> {
     let earlier = std::env::var_os("PGHERD_E2E_EARLIER");

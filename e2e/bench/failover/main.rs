@@ -1,5 +1,5 @@
 //! `make bench-failover`: how long nobody can write when the primary goes, under load, many times over, and where the time
-//! went. Beside each figure stand the goal and what CloudNativePG took. It fails where a goal is missed, a run failed, or a row was lost: it
+//! went. Beside each figure stands its goal. It fails where a goal is missed, a run failed, or a row was lost: it
 //! wants a machine with nothing else to do.
 #![forbid(unsafe_code)]
 
@@ -23,6 +23,7 @@ mod reset;
 mod restore;
 mod sampling;
 mod set_back;
+mod side_by_side;
 mod switchovers;
 mod upgrade;
 mod ways;
@@ -107,6 +108,8 @@ async fn main() -> Result<()> {
         (writes::NAME, writes::measure(&client, cli.runs).boxed_local()),
         (price::NAME, price::measure(&client, cli.runs).boxed_local()),
         (busy::NAME, busy::measure(&client).boxed_local()),
+        (side_by_side::day::NAME, side_by_side::day::measure(&client, cli.runs).boxed_local()),
+        (side_by_side::failovers::NAME, side_by_side::failovers::measure(&client, cli.runs).boxed_local()),
     ];
     for (name, part) in parts.into_iter().filter(|(name, _)| cli.is_chosen(name)) {
         if let Err(error) = part.await {

@@ -19,9 +19,14 @@ impl Pgbench {
         let object =
             json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": metadata, "spec": spec});
         apply(namespace, &object.to_string()).await?;
-        let cluster = Cluster::new(client, namespace, "b");
-        cluster.wait_ready(serde_json::from_value(spec["instances"].clone())?).await?;
-        let bench = Self { cluster, toolbox: Toolbox::start(namespace, "b").await? };
+        Cluster::new(client, namespace, "b").wait_ready(serde_json::from_value(spec["instances"].clone())?).await?;
+        Self::attach(client, namespace, scale).await
+    }
+
+    /// As [`Self::start`], for the cluster that serves at `b-rw` already.
+    pub(crate) async fn attach(client: &kube::Client, namespace: &str, scale: u32) -> Result<Self> {
+        let bench =
+            Self { cluster: Cluster::new(client, namespace, "b"), toolbox: Toolbox::start(namespace, "b").await? };
         bench.bash(&format!("pgbench -i -q -s {scale}")).await?;
         Ok(bench)
     }

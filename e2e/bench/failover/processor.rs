@@ -65,7 +65,8 @@ impl fmt::Display for ProcessorTime {
     }
 }
 
-fn read_group(container: &Container) -> Result<f64> {
+/// The nanoseconds that the control group has used.
+pub(crate) fn read_group(container: &Container) -> Result<f64> {
     let folder = container.cgroup_in("cpuacct");
     if folder.join("cpuacct.usage").exists() {
         return Ok(fs::read_to_string(folder.join("cpuacct.usage"))?.trim().parse()?);

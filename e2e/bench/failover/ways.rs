@@ -67,19 +67,6 @@ impl Way {
         }
     }
 
-    /// CloudNativePG 1.30 with its defaults (asynchronous, 3 instances) on a 2-core machine with the same kind of local
-    /// Kubernetes 1.37, a client inserting each 10 ms; measured by this project.
-    pub(crate) fn peer(self) -> &'static str {
-        match self {
-            Self::PostmasterKilled => "1.1-11.2 s, median 4",
-            Self::PodDeleted => "3.0 s; 185 s with a session left open",
-            Self::Switchover => "7.3 s",
-            Self::Raised | Self::Lowered => "",
-            Self::Rollout => "7.3 s, by its switchover",
-            Self::NodeCut | Self::NodeCutWithLeader => "102-107 s, and 19,400 rows lost",
-        }
-    }
-
     /// The gap is that of psql.
     pub(crate) fn has_psql(self) -> bool {
         matches!(self, Self::Raised | Self::Lowered)
