@@ -24,6 +24,7 @@ mod restore;
 mod sampling;
 mod set_back;
 mod side_by_side;
+mod sizes;
 mod switchovers;
 mod upgrade;
 mod ways;
@@ -108,6 +109,7 @@ async fn main() -> Result<()> {
         (writes::NAME, writes::measure(&client, cli.runs).boxed_local()),
         (price::NAME, price::measure(&client, cli.runs).boxed_local()),
         (busy::NAME, busy::measure(&client).boxed_local()),
+        (sizes::NAME, sizes::measure(&client).boxed_local()),
         (side_by_side::day::NAME, side_by_side::day::measure(&client, cli.runs).boxed_local()),
         (side_by_side::failovers::NAME, side_by_side::failovers::measure(&client, cli.runs).boxed_local()),
     ];
