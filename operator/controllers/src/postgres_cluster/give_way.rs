@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use k8s_openapi::api::core::v1::ObjectReference;
-use pgherd_core::cluster::{register::Register, slowdown::Slowdown};
+use pgherd_core::cluster::{register::Register, slowdown::Slowdown, state::RoleState};
 use tokio::time::sleep;
 
 use crate::context::Context;
@@ -79,9 +79,10 @@ pub(super) fn is_crowded(context: &Context) -> bool {
     })
 }
 
-/// Switchovers don't count, because an upgrade of many clusters has them for a long time.
+/// Switchovers don't count, because an upgrade of many clusters has them for a long time. Nor does a Lease that is only released, because
+/// each hibernated cluster has one.
 fn is_primary_lost(register: &Register, age: Duration, slowdown: Slowdown) -> bool {
-    register.handover.is_none() && may_need_failover(register, age, slowdown)
+    register.handover.is_none() && register.state() != RoleState::Released && may_need_failover(register, age, slowdown)
 }
 
 /// `age` is the time since the Lease has changed.
@@ -120,11 +121,12 @@ mod tests {
     }
 
     #[test]
-    fn a_switchover_does_not_count_as_a_lost_primary() {
-        let released = Register { released: true, ..Register::default() };
+    fn neither_a_switchover_nor_a_hibernation_counts_as_a_lost_primary() {
+        let hibernated = Register { released: true, ..Register::default() };
+        let failover = Register { seal_term: Term(1), ..hibernated.clone() };
         let handover = Some(Handover { target: None, reason: "a rollout".into(), retirement: None });
-        let planned = Register { handover, ..released.clone() };
+        let switchover = Register { handover, ..failover.clone() };
         let is_lost = |register| is_primary_lost(register, Duration::ZERO, Slowdown::NONE);
-        assert_eq!([&released, &planned].map(is_lost), [true, false]);
+        assert_eq!([&failover, &switchover, &hibernated].map(is_lost), [true, false, false]);
     }
 }
