@@ -9,6 +9,7 @@ mod crash_start;
 mod figures;
 mod hosted;
 mod idle;
+mod manifest;
 mod migration;
 mod migration_size;
 mod pgbench;

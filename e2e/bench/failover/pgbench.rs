@@ -1,7 +1,9 @@
 //! A cluster with pgbench's tables, and a pod that runs pgbench as its client.
 
-use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, postgres::major, toolbox::Toolbox};
-use serde_json::{Value, json};
+use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, toolbox::Toolbox};
+use serde_json::Value;
+
+use crate::{figures::percentile, manifest::render_cluster};
 
 const LOGIN: &str =
     "export PGPASSWORD=$(cat /etc/app/password) PGUSER=app PGDATABASE=app PGHOST=b-rw PGCONNECT_TIMEOUT=2";
@@ -13,13 +15,10 @@ pub(crate) struct Pgbench {
 
 impl Pgbench {
     /// Each step of the `scale` adds 15 MB.
-    pub(crate) async fn start(client: &kube::Client, namespace: &str, mut spec: Value, scale: u32) -> Result<Self> {
-        (spec["version"], spec["storage"]) = (json!(major().parse::<u32>()?), json!({"size": "10Gi"}));
-        let metadata = json!({"name": "b", "annotations": {"pgherd.dev/accept-pooler-flaw": "CVE-2026-145683"}});
-        let object =
-            json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": metadata, "spec": spec});
-        apply(namespace, &object.to_string()).await?;
-        Cluster::new(client, namespace, "b").wait_ready(serde_json::from_value(spec["instances"].clone())?).await?;
+    pub(crate) async fn start(client: &kube::Client, namespace: &str, spec: Value, scale: u32) -> Result<Self> {
+        let instances = serde_json::from_value(spec["instances"].clone())?;
+        apply(namespace, &render_cluster("b", spec)?).await?;
+        Cluster::new(client, namespace, "b").wait_ready(instances).await?;
         Self::attach(client, namespace, scale).await
     }
 
@@ -35,6 +34,20 @@ impl Pgbench {
     pub(crate) async fn bash(&self, script: &str) -> Result<String> {
         self.toolbox.bash(&format!("{LOGIN}\ncd /work\n{script}")).await
     }
+}
+
+/// Gets `runs` reports of each of two sides from `run`. Returns the ratio of their median rates, and the rates.
+pub(crate) async fn compare_in_turns(
+    runs: u32,
+    run: impl AsyncFn(usize) -> Result<String>,
+) -> Result<(f64, [Vec<u64>; 2])> {
+    let mut rates = [Vec::new(), Vec::new()];
+    // Each side is the first in turn, because a run inherits the unwritten pages of the one before.
+    for at in (0..runs as usize).flat_map(|number| [number % 2, (number + 1) % 2]) {
+        rates[at].push(parse_rate(&run(at).await?)?.round() as u64);
+    }
+    let [first, second] = rates.each_ref().map(|rates| percentile(rates, 50).unwrap_or_default() as f64);
+    Ok((first / second, rates))
 }
 
 /// The transactions a second in the report of a run.

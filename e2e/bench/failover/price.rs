@@ -3,10 +3,7 @@
 use pgherd_e2e::{Result, namespace::with_namespace, postgres::psql};
 use serde_json::{Value, json};
 
-use crate::{
-    figures::percentile,
-    pgbench::{Pgbench, parse_rate},
-};
+use crate::pgbench::{Pgbench, compare_in_turns};
 
 pub(crate) const NAME: &str = "price";
 const NAMESPACE: &str = "bench-price";
@@ -20,21 +17,15 @@ pub(crate) async fn measure(client: &kube::Client, runs: u32) -> Result<()> {
         let bench = Pgbench::start(client, NAMESPACE, spec, SCALE).await?;
         let (primary, modes) = (bench.cluster.primary().await?, [Value::Null, json!({"mode": "Off"})]);
         for clients in CLIENTS {
-            let mut rates = [Vec::new(), Vec::new()];
-            // Each mode is the first in turn, because a run inherits the unwritten pages of the one before.
-            for at in (0..runs as usize).flat_map(|run| [run % 2, (run + 1) % 2]) {
+            let (ratio, [default, off]) = compare_in_turns(runs, async |at| {
                 bench.cluster.patch(json!({"spec": {"synchronous": modes[at]}})).await?;
                 bench.cluster.wait_ready(3).await?;
                 psql(NAMESPACE, &primary, "postgres", "CHECKPOINT").await?;
-                let report = bench.bash(&format!("pgbench -n -M prepared -c {clients} -T 8")).await?;
-                rates[at].push(parse_rate(&report)?.round() as u64);
-            }
-            let [default, off] = rates.each_ref().map(|rates| percentile(rates, 50).unwrap_or_default() as f64);
+                bench.bash(&format!("pgbench -n -M prepared -c {clients} -T 8")).await
+            })
+            .await?;
             println!(
-                "{NAME}, {clients} client(s): the default has {:.2} of the rate of mode Off; transactions a second: {:?} and {:?}",
-                default / off,
-                rates[0],
-                rates[1]
+                "{NAME}, {clients} client(s): the default has {ratio:.2} of the rate of mode Off; transactions a second: {default:?} and {off:?}"
             );
         }
         Ok(())

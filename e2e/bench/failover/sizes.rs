@@ -9,10 +9,12 @@ use pgherd_e2e::{
     kubectl::{apply, kubectl, root, run},
     namespace::with_namespace,
     operators,
-    postgres::{major, psql},
+    postgres::psql,
     store,
 };
 use serde_json::{Value, json};
+
+use crate::manifest::render_cluster;
 
 pub(crate) const NAME: &str = "sizes";
 const NAMESPACE: &str = "bench-sizes";
@@ -105,13 +107,6 @@ async fn fill(client: &kube::Client, factor: u32, times: &mut Times) -> Result<S
         psql(NAMESPACE, &primary, "app", &create).await?;
     }
     cluster.wait_ready(2).await.map(|_| primary)
-}
-
-fn render_cluster(name: &str, mut spec: Value) -> Result<String> {
-    (spec["version"], spec["storage"]) = (json!(major().parse::<u32>()?), json!({"size": "10Gi"}));
-    let metadata = json!({"name": name});
-    Ok(json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": metadata, "spec": spec})
-        .to_string())
 }
 
 async fn time_all(primary: &str, times: &mut Times) -> Result<()> {

@@ -8,9 +8,8 @@ use tokio::time::sleep;
 
 use super::{Side, with_sides};
 use crate::{
-    figures::percentile,
     idle::{RUN, SETTLE},
-    pgbench::{Pgbench, parse_rate},
+    pgbench::{Pgbench, compare_in_turns},
     processor::read_group,
 };
 
@@ -42,16 +41,13 @@ pub(crate) async fn measure(client: &kube::Client, runs: u32) -> Result<()> {
             clients.push(Pgbench::attach(client, side.namespace(), SCALE).await?);
         }
         for (load, flags, logged) in LOADS {
-            let mut rates = [Vec::new(), Vec::new()];
-            // Each side is the first in turn, because a run inherits the unwritten pages of the one before.
-            for at in (0..runs as usize).flat_map(|run| [run % 2, (run + 1) % 2]) {
+            let (ratio, rates) = compare_in_turns(runs, async |at| {
                 let prepare = format!("ALTER DATABASE app SET log_statement = '{logged}'; CHECKPOINT");
                 psql(sides[at].namespace(), &sides[at].primary().await?, "postgres", &prepare).await?;
-                let report = clients[at].bash(&format!("pgbench -n {flags} -c 8 -T 8")).await?;
-                rates[at].push(parse_rate(&report)?.round() as u64);
-            }
-            let [ours, theirs] = rates.each_ref().map(|rates| percentile(rates, 50).unwrap_or_default() as f64);
-            println!("{NAME}, {load}: pgherd has {:.2} of CloudNativePG's rate; a second: {rates:?}", ours / theirs);
+                clients[at].bash(&format!("pgbench -n {flags} -c 8 -T 8")).await
+            })
+            .await?;
+            println!("{NAME}, {load}: pgherd has {ratio:.2} of CloudNativePG's rate; transactions a second: {rates:?}");
         }
         Ok(())
     })

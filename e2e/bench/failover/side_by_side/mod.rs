@@ -10,11 +10,10 @@ use pgherd_e2e::{
     cluster::Cluster,
     kubectl::{apply, kubectl, run},
     namespace::with_two_namespaces,
-    postgres::major,
 };
 use serde_json::{Value, json};
 
-use crate::ways;
+use crate::{manifest::render_cluster, ways};
 
 const CLUSTER: &str = "b";
 const NAMESPACES: [&str; 2] = ["bench-pgherd", "bench-peer"];
@@ -48,12 +47,8 @@ async fn with_sides(
 }
 
 impl Side {
-    async fn create_ours(client: &kube::Client, instances: u32, mut spec: Value) -> Result<Self> {
-        spec["version"] = json!(major().parse::<u32>()?);
-        let metadata = json!({"name": CLUSTER});
-        let object =
-            json!({"apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": metadata, "spec": spec});
-        apply(NAMESPACES[0], &object.to_string()).await?;
+    async fn create_ours(client: &kube::Client, instances: u32, spec: Value) -> Result<Self> {
+        apply(NAMESPACES[0], &render_cluster(CLUSTER, spec)?).await?;
         let side = Self::Pgherd { cluster: Box::new(Cluster::new(client, NAMESPACES[0], CLUSTER)), instances };
         side.wait_ready().await.map(|()| side)
     }
