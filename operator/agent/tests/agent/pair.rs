@@ -1,14 +1,18 @@
 //! A pair of real instances: bootstrap, a replica, synchronous voters, seal, promotion, and the former primary's return.
 
-use std::time::Duration;
+use std::{ffi::OsStr, time::Duration};
 
 use crate::support::{Cluster, Instance, takeover::wait_for};
 use pgherd_agent::{
-    lease::store::MemoryRegister, postgres::sql::Session, process::run::wait_for_phase, steps::seal::seal,
+    lease::store::MemoryRegister,
+    postgres::{binaries::Binaries, sql::Session},
+    process::run::wait_for_phase,
+    steps::seal::seal,
 };
 use pgherd_core::{
     agent_api::{DataSource, InstanceStatus, Phase},
     cluster::register::{Holder, Register, Term, Voter, VoterSet},
+    postgres::lsn::Lsn,
 };
 use tokio::time::{Instant, sleep};
 
@@ -25,6 +29,18 @@ async fn session(instance: &Instance, database: &str) -> Session {
 
 fn voters(status: &InstanceStatus) -> VoterSet {
     VoterSet { voters: vec![Voter { member: status.member.clone().unwrap(), pod: status.pod.clone() }], acks: 1 }
+}
+
+/// Where the last record begins that lies wholly between the two positions, according to `pg_waldump`.
+async fn find_last_whole_record(instance: &Instance, from: Lsn, to: Lsn) -> Lsn {
+    let folder = instance.agent.layout.pgdata.join("pg_wal");
+    let arguments = [format!("--path={}", folder.display()), format!("--start={from}"), format!("--end={to}")];
+    // It ends with an error at a record that is cut off, so only its output counts.
+    let output = Binaries::observe().unwrap().output("pg_waldump", &arguments.each_ref().map(OsStr::new), &[]).await;
+    let output = output.unwrap();
+    let records = String::from_utf8_lossy(&output.stdout);
+    let (_, last) = records.rsplit_once(" lsn: ").unwrap_or_else(|| panic!("pg_waldump found no record: {output:?}"));
+    last.split(',').next().unwrap().parse().unwrap()
 }
 
 /// Brings up a primary and a replica that is its only voter.
@@ -65,6 +81,7 @@ async fn a_replica_takes_over_and_the_former_primary_comes_back() {
     };
     let cluster = Cluster::new(MemoryRegister::new(register), 2);
     let (first, second) = bring_up(&cluster).await;
+    let before_write = first.agent.server.sample_now().await.unwrap().received;
     session(&first, "app")
         .await
         .execute("CREATE TABLE public.t (id int); INSERT INTO public.t VALUES (1)")
@@ -83,7 +100,9 @@ async fn a_replica_takes_over_and_the_former_primary_comes_back() {
     // The replica is sealed: what the primary writes from now on reaches nobody, and what waits for a voter never commits.
     let report = seal(&second.agent, Term(2)).await.unwrap();
     assert_eq!((report.sealed_term, report.term), (Term(2), Term(1)));
-    assert!(report.replayed_lsn >= report.received_lsn);
+    // PostgreSQL flushes whole pages in the background, so the replica may have received only the beginning of a record.
+    let last_record = find_last_whole_record(&first, before_write, report.received_lsn).await;
+    assert!(report.replayed_lsn > last_record, "the record at {last_record} is not replayed: {report:?}");
     let tail = "SET synchronous_commit = local; INSERT INTO public.t VALUES (2)";
     session(&first, "app").await.execute(tail).await.unwrap();
     cluster.register.edit(|register| register.seal_term = Term(2));
