@@ -50,6 +50,8 @@ pub(crate) struct Trouble {
     pub(crate) conflicts: u64,
     /// Watches are late by up to so many milliseconds.
     pub(crate) watch_lag_ms: u64,
+    /// Each event of this kind reaches its watches ten seconds late.
+    pub(crate) late_kind: Option<&'static str>,
     /// Percent of the events that end their watch with 410 Gone instead.
     pub(crate) gone: u64,
     /// Lists that start a watch are up to so many versions old.
@@ -437,6 +439,9 @@ impl Watching {
             let random = world.random.fork(&format!("{} {} {}", self.caller.name, self.path.plural, change.version));
             if trouble.watch_lag_ms > 0 {
                 sleep(Duration::from_millis(random.between(0, trouble.watch_lag_ms))).await;
+            }
+            if trouble.late_kind == Some(&self.path.plural) {
+                sleep(Duration::from_secs(10)).await;
             }
             world.net.travel(&random, API, self.caller.node).await;
             world.while_frozen(self.caller.node).await;

@@ -85,6 +85,8 @@ pub(crate) enum Fault {
     ApiErrors,
     Conflicts,
     StaleWatches,
+    /// Only the watches of this kind are late, and always by the same time.
+    LateWatches(&'static str),
     /// Pods can't be patched.
     PodsUnchangeable(Admission),
     /// Each write of these kinds waits for a webhook, and then fails.
@@ -349,6 +351,7 @@ impl Targets {
                 let mut trouble = world.api.trouble.lock().unwrap();
                 (trouble.watch_lag_ms, trouble.gone, trouble.stale_lists) = (4_000, 20, 15);
             }
+            Fault::LateWatches(kind) => world.api.trouble.lock().unwrap().late_kind = Some(kind),
             Fault::OperatorDies { n, before } => self.operators.iter().for_each(|it| it.die_at_write(*n, *before)),
             Fault::OperatorKilled => self.operators.iter().for_each(|operator| operator.kill()),
             Fault::TwoLeaders => {
@@ -452,6 +455,7 @@ impl Targets {
             | Fault::Conflicts
             | Fault::PodsUnchangeable(_)
             | Fault::WritesHang(_)
+            | Fault::LateWatches(_)
             | Fault::StaleWatches => {
                 *world.api.trouble.lock().unwrap() = crate::api::Trouble::default();
                 world.api.changed.raise();

@@ -45,8 +45,10 @@ fn the_only_instance_outlasts_hibernation_a_drain_and_a_rollout_while_its_claim_
 
 #[test]
 fn hibernation_waits_for_a_deleted_claim_that_the_watch_has_not_shown_yet() {
-    // The watch brings the change of the spec first.
-    let report = play(1, 1, &[(Fault::StaleWatches, 0, 20), (HIBERNATE, 1, 25), (Fault::DeleteAllClaims, 2, 1)]);
+    let late_claims = (Fault::LateWatches("persistentvolumeclaims"), 0, 20);
+    let report = play(1, 1, &[late_claims, (Fault::DeleteAllClaims, 1, 1), (HIBERNATE, 2, 25)]);
+    // The guard has refused before the operator's cache knew of the deletion.
+    assert_order(&report, "shop-0 keeps its volume for now", "data-shop-0 is being deleted");
     assert_order(&report, "pod shop-1 is made", "claim data-shop-0 goes");
 }
 
