@@ -1,6 +1,6 @@
 //! What is so in the simulated cluster, whatever its status says.
 
-use std::sync::Arc;
+use std::sync::{Arc, atomic::Ordering};
 
 use serde_json::Value;
 
@@ -26,8 +26,9 @@ pub(crate) fn takes_commits(world: &World) -> bool {
 /// As many replicas stream and admit sessions as the spec asks for.
 pub(crate) fn all_stream(world: &World, spec: &Value) -> bool {
     let servers = world.running().into_iter().filter_map(|instance| instance.server());
-    let streaming =
-        servers.filter(|server| server.runs() && server.receiver().is_some() && !server.is_locked_out()).count();
+    // A former primary streams for up to a minute before it admits clients.
+    let admitting = servers.filter(|server| server.admits.load(Ordering::SeqCst) && !server.is_locked_out());
+    let streaming = admitting.filter(|server| server.runs() && server.receiver().is_some()).count();
     streaming as u64 + 1 >= spec["instances"].as_u64().unwrap()
 }
 
