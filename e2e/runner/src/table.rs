@@ -155,6 +155,7 @@ fn on_kubernetes() -> Vec<Part> {
     // The first needs a feature gate of the API server, the next two the nodes' folders and disks, and the others a way from the pods to the test.
     let embedded = "test(/^together::(job_pods::a_container_beside_|platforms::volumes::a_test_restore_|restore_in_place::a_volume_that_|azure::|google::)/)";
     let others = format!("not ({main} | {manual} | {embedded} | test(/^(gitops|alone::cloudnative_pg|together::version_19)::/) | test(/::on_request_/))");
+    let (alone, together) = (format!("test(/^alone::/) & {others}"), format!("not test(/^alone::/) & {others}"));
     let each_version = format!("{main} | test(/^alone::create::/)
         | test(/^together::(restore_in_place|restore_on_create|incremental|verification|scripts)::/) - {embedded}");
     let to_19 = "test(/^together::version_19::/) | test(/^together::extensions::a_vector_/)";
@@ -166,7 +167,9 @@ fn on_kubernetes() -> Vec<Part> {
         command("crds", &[Release], 2, "make crds-e2e").needs("cluster-up").on(Shared),
         command("foreign", &[Release], 1, "e2e/checks/foreign.sh").needs("cluster-up").with(LOCAL).on(Shared),
         command("store-chart", &[Release], 8, "e2e/checks/store-chart.sh").needs("test-cluster").with(EMBEDDED).on(Shared),
-        e2e("e2e", &[Release], 100, LOCAL, &others).needs(ALL_IMAGES),
+        e2e("e2e", &[Release], 100, LOCAL, &together).needs(ALL_IMAGES),
+        // These tests leave a core free, so a part on another cluster can run beside them.
+        e2e("e2e-alone", &[Release], 60, LOCAL, &alone).needs(ALL_IMAGES).together(1),
         e2e("e2e-embedded", &[Release], 6, EMBEDDED, embedded).needs("stores"),
         e2e("gitops", &[Release], 15, LOCAL, "test(/^gitops::/)").needs("load-pooler").with("argocd.sh"),
         e2e("cloudnative-pg", &[Release], 8, LOCAL, "test(/^alone::cloudnative_pg::/)").with("cloudnative-pg.sh"),
