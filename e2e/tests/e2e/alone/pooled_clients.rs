@@ -187,7 +187,11 @@ impl Stage {
         };
         let outcome = outcome.await;
         partition::heal(&container).await;
-        outcome
+        outcome?;
+        // Whether a reader has to wait for the instance depends on how soon its pooler has left the promoted replica.
+        self.cluster.wait_ready(2).await?;
+        self.wait("the readers that have waited", |it| it.fate != Fate::Running || !comparison::awaits_replica(it))
+            .await
     }
 
     /// All packets of the clients' pod vanish. The instances and the poolers have to free their locks while that lasts.

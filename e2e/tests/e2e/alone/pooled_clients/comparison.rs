@@ -91,14 +91,18 @@ impl Routes {
     }
 }
 
-/// The kernel sends no keepalives while it has data to deliver. While an instance is lost, the cluster has no replica, so a reader's
-/// next transaction waits for one. The loss of a pooler's node may also take the only pooler of the replicas along.
+/// While an instance is lost, the cluster has no replica, so a pooled reader's next transaction waits for one.
+pub(super) fn awaits_replica(report: &Report) -> bool {
+    report.service == READERS[1] && matches!(report.habit, Habit::IdlePool | Habit::Steady)
+}
+
+/// The kernel sends no keepalives while it has data to deliver. The loss of a pooler's node may also take the only pooler of the
+/// replicas along.
 pub(super) fn may_hang(event: Event, report: &Report) -> bool {
     let is_direct_upload = report.service == WRITERS[0] && report.habit == Habit::SlowUpload;
-    let awaits_replica = report.service == READERS[1] && matches!(report.habit, Habit::IdlePool | Habit::Steady);
     match event {
-        Event::PrimaryLost => is_direct_upload || awaits_replica,
-        Event::ReplicaLost => awaits_replica,
+        Event::PrimaryLost => is_direct_upload || awaits_replica(report),
+        Event::ReplicaLost => awaits_replica(report),
         Event::PoolerLost => report.habit == Habit::SlowUpload || READERS.contains(&report.service.as_str()),
         Event::ClientsLost => report.habit == Habit::SlowUpload,
         _ => false,
