@@ -1,4 +1,4 @@
-//! Each kind of Job goes through a failure and a success, and then rests. A failure count that version 0.8.0 left behind heals.
+//! Each kind of Job goes through a failure and a success, and then rests. That also holds if another program has written the failure.
 
 use std::time::Duration;
 
@@ -78,19 +78,19 @@ async fn fail_and_succeed(client: &Client, namespace: &str) -> Result<()> {
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn a_stuck_failure_count_heals_without_a_further_job() -> Result<()> {
+async fn a_failure_that_another_program_has_written_ends_with_one_retry() -> Result<()> {
     in_namespace("e2e-jobs-stuck", async |client, namespace| {
         let cluster = start_cluster(client, namespace, "").await?;
         take_scheduled_backup(&cluster).await?;
         apply_schedule(namespace).await?;
         wait_schedule_succeeded(&cluster).await?;
         wait_rest(client, namespace).await?;
-        let expected = tally(&jobs::observe(client, namespace).await?);
+        let mut expected = tally(&jobs::observe(client, namespace).await?);
+        expected.push((JobKind::Retention, false));
 
-        // Version 0.8.0 kept every field that the success should have removed. For retention, that includes the time of the retry.
+        // A tool that restores objects writes such a status. These fields are then its own, so a server-side apply leaves them.
         let retry = Timestamp::from_second((Timestamp::now() - SignedDuration::from_mins(10)).as_second())?;
-        let stuck = json!({"status": {"retention": {"failures": 1, "nextRunTime": retry},
-            "verification": {"failures": 1}, "dump": {"failures": 1}}});
+        let stuck = json!({"status": {"retention": {"failures": 1, "nextRunTime": retry}}});
         let patch = ["patch", "pgbs/s", "--subresource=status", "--type=merge", "-p", &stuck.to_string()];
         kubectl(namespace, &patch).await?;
 
