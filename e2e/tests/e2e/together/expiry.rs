@@ -36,13 +36,15 @@ async fn a_copy_is_deleted_after_its_time_and_one_on_old_volumes_says_why_it_sta
         forget_recovery(&copy).await?;
         wait_complaint(&source, "ScriptsCurrent", "Clients are refused").await?;
         wait_login(namespace, "pg_hba.conf rejects").await?;
-        source.patch(json!({"spec": {"scripts": null}})).await?;
-        wait_login(namespace, "no password supplied").await?;
 
         kubectl(namespace, &["wait", "--for=delete", "pgc/copy", "pvc/data-copy-0", "--timeout=15m"]).await?;
         let reason = wait_complaint(&source, "SpecFollowed", "its volumes are older").await?;
         claim(reason == "CopyOverdue", || reason.clone())?;
-        psql(namespace, "c-0", "app", "SELECT 1").await.map(drop)
+        psql(namespace, "c-0", "app", "SELECT 1").await?;
+
+        // Both the refusal and the complaint advise this, if the user wants to keep the database.
+        source.patch(json!({"spec": {"bootstrap": null}})).await?;
+        wait_login(namespace, "no password supplied").await
     })
     .await
 }
