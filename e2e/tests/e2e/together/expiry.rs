@@ -42,7 +42,7 @@ async fn a_copy_is_deleted_after_its_time_and_one_on_old_volumes_says_why_it_sta
         claim(reason == "CopyOverdue", || reason.clone())?;
         psql(namespace, "c-0", "app", "SELECT 1").await?;
 
-        // Both the refusal and the complaint advise this, if the user wants to keep the database.
+        // The status advises a user who wants to keep the database to remove `spec.bootstrap`.
         source.patch(json!({"spec": {"bootstrap": null}})).await?;
         wait_login(namespace, "no password supplied").await
     })

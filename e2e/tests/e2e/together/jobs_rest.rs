@@ -88,7 +88,8 @@ async fn a_failure_that_another_program_has_written_ends_with_one_retry() -> Res
         let mut expected = tally(&jobs::observe(client, namespace).await?);
         expected.push((JobKind::Retention, false));
 
-        // A tool that restores objects writes such a status. These fields are then its own, so a server-side apply leaves them.
+        // A tool that restores objects writes such a status. That tool then manages these fields, so the operator's server-side
+        // apply does not remove them.
         let retry = Timestamp::from_second((Timestamp::now() - SignedDuration::from_mins(10)).as_second())?;
         let stuck = json!({"status": {"retention": {"failures": 1, "nextRunTime": retry}}});
         let patch = ["patch", "pgbs/s", "--subresource=status", "--type=merge", "-p", &stuck.to_string()];
