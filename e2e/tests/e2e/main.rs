@@ -20,7 +20,7 @@ use std::{
 
 use kube::Client;
 use pgherd_e2e::{
-    Result, cluster, namespace, nodes,
+    Result, cluster, control_plane, namespace, nodes,
     regions::{Regions, Way, with_regions},
     store,
 };
@@ -73,7 +73,10 @@ async fn prepare(name: &str, test: impl AsyncFnOnce(&Client, &str) -> Result<()>
 
 /// Installs the operator once in a run of nextest. `PGHERD_E2E_INSTALLED=1` says that it is there already, as this checkout builds it.
 async fn install_operator() -> Result<()> {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("operator-installed");
+    // Two runs can use two clusters at the same time, so each cluster has a file of its own.
+    let state = control_plane::state_folder();
+    let name = format!("operator-installed-{}", state.file_name().unwrap_or_default().display());
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let turn = File::options().create(true).append(true).open(&path)?;
     turn.lock()?;
     let run = env::var("NEXTEST_RUN_ID").ok();
