@@ -7,6 +7,7 @@ mod failover_required;
 mod lost_commits;
 mod moving_in;
 mod pooled_clients;
+mod pooled_readers;
 mod preferred_place;
 mod rollout;
 mod runaway;

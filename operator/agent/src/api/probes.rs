@@ -44,6 +44,20 @@ struct Probes {
 struct Asked {
     /// `primary`: whether writes are taken. Without it: whether Services may lead here.
     role: Option<String>,
+    /// Whether a pooler may lead readers here. An instance that changes its role stays in its Service, although it refuses clients.
+    #[serde(default)]
+    readers: bool,
+}
+
+impl Asked {
+    /// Whether a ready instance in this phase is what the caller asks for.
+    fn accepts(&self, phase: Phase) -> bool {
+        match (&self.role, self.readers) {
+            (Some(_), _) => phase == Phase::Primary,
+            (None, true) => matches!(phase, Phase::Replica | Phase::Sealed),
+            (None, false) => true,
+        }
+    }
 }
 
 /// Serves the probes; never ends.
@@ -86,7 +100,7 @@ async fn ready(State(probes): State<Arc<Probes>>, Query(asked): Query<Asked>) ->
         _ => is_read_from(&status, lease.is_renewed(), was_read_from.load(Ordering::Relaxed)),
     };
     was_read_from.store(ready && !matches!(status.phase, Phase::Primary | Phase::HandingOver), Ordering::Relaxed);
-    answer(ready && (asked.role.is_none() || status.phase == Phase::Primary))
+    answer(ready && asked.accepts(status.phase))
 }
 
 /// Answers when the primary is about to stop for a switchover. The body never ends. The pooler closes the connection once its clients
@@ -166,6 +180,13 @@ mod tests {
         assert!(is_read_from(&replica(false, DEAF_MS - 1), true, true));
         assert!(!is_read_from(&replica(false, DEAF_MS), true, true), "others follow, it does not");
         assert!(is_read_from(&replica(false, 3_600_000), false, true), "there is nobody to follow");
+    }
+
+    #[test]
+    fn a_pooler_leads_no_readers_to_an_instance_that_changes_its_role_or_is_the_primary() {
+        let Query(asked) = Query::<Asked>::try_from_uri(&"/readyz?readers=true".parse().unwrap()).unwrap();
+        let phases = [Phase::Replica, Phase::Sealed, Phase::Promoting, Phase::Primary, Phase::HandingOver];
+        assert_eq!(phases.map(|phase| asked.accepts(phase)), [true, true, false, false, false]);
     }
 
     #[test]

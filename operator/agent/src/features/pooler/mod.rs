@@ -51,7 +51,7 @@ use self::{
     listing::{Listing, watch_listing},
     peers::Relays,
     primary::Instance,
-    replicas::Replicas,
+    replicas::{Choice, Replicas},
     settings::{Tuning, name_replica_service, write_users},
 };
 use crate::{
@@ -149,9 +149,13 @@ async fn serve() -> io::Result<ExitCode> {
         if is_for_primary {
             follow(&mut bouncer, &known, &peers).await?;
         } else {
-            let chosen = replicas.choose(&known, &peers, &shared.pod);
-            bouncer.lead(&chosen.map_or_else(|| name_replica_service(&config), str::to_owned), None, &peers).await?;
-            replicas.leave_former(&known, &shared.folder).await;
+            replicas.note_primary(&known);
+            match replicas.choose(&peers, &shared.pod) {
+                Choice::Pod(pod) => bouncer.lead(pod, None, &peers).await?,
+                Choice::Service => bouncer.lead(&name_replica_service(&config), None, &peers).await?,
+                Choice::Nowhere => bouncer.pause(None),
+            }
+            replicas.leave_former(&shared.folder).await;
         }
         let has_settings = accepted.borrow().is_some();
         let leader = find_leader(&known).filter(|_| is_for_primary && has_settings);

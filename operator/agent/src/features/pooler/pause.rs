@@ -1,4 +1,4 @@
-//! Lets PgBouncer's clients wait for the next primary. In a switchover, they are served until the old primary is about to stop.
+//! Lets PgBouncer's clients wait for the next server. In a switchover, they are served until the old primary is about to stop.
 
 use std::{
     path::PathBuf,
@@ -46,7 +46,7 @@ impl Pause {
             if pools_sessions {
                 holds_stop = None;
             }
-            tracing::info!("clients wait for the next primary");
+            tracing::info!("clients wait for the next server");
             if let Err(error) = run_on_console(&folder, "PAUSE").await {
                 tracing::warn!(error = %describe_chain(&error), "failed to have clients wait");
             }

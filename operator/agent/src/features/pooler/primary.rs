@@ -59,7 +59,7 @@ impl Instance {
     }
 
     pub(super) async fn serves_readers(self) -> bool {
-        self.is_ready("/readyz", REPLICA_ANSWER_TIMEOUT).await
+        self.is_ready("/readyz?readers=true", REPLICA_ANSWER_TIMEOUT).await
     }
 
     /// Returns when this primary is about to stop. It then waits a moment until the returned answer is dropped, which closes its connection.
