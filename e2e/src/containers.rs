@@ -60,8 +60,10 @@ pub struct Container {
     pub sandbox: u32,
 }
 
+#[derive(Default)]
 struct Found {
     pid: u32,
+    parent: u32,
     node: String,
     uid: String,
     cgroup: PathBuf,
@@ -114,7 +116,8 @@ fn look(pid: u32) -> Option<Found> {
     let title = String::from_utf8_lossy(&title).replace('\0', " ").trim().to_string();
     let status = fs::read_to_string(folder.join("status")).ok()?;
     let first = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?.split_whitespace().last() == Some("1");
-    Some(Found { pid, node, uid, cgroup: cgroup.trim_start_matches('/').into(), title, first })
+    let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()?;
+    Some(Found { pid, parent, node, uid, cgroup: cgroup.trim_start_matches('/').into(), title, first })
 }
 
 fn assemble(found: &[Found], namespace: &str) -> Option<Container> {
@@ -127,7 +130,7 @@ fn assemble(found: &[Found], namespace: &str) -> Option<Container> {
     let sandbox = found.iter().find(|process| process.first && process.title.contains("pause")).unwrap_or(main).pid;
     let processes = found.iter().filter(|process| process.cgroup == main.cgroup).map(|process| Process {
         pid: process.pid,
-        kind: kind_of(&process.title, process.first),
+        kind: kind_among(process, found),
         title: process.title.clone(),
     });
     Some(Container {
@@ -155,15 +158,26 @@ fn environment(pid: u32) -> Option<BTreeMap<String, String>> {
     )
 }
 
+/// A new child of the postmaster shows the postmaster's command line until it has set a title of its own.
+fn kind_among(process: &Found, all: &[Found]) -> Kind {
+    let shows_parent = all.iter().any(|other| other.pid == process.parent && other.title == process.title);
+    match kind_of(&process.title, process.first) {
+        Kind::Postmaster if shows_parent => Kind::Backend,
+        kind => kind,
+    }
+}
+
 fn kind_of(title: &str, first: bool) -> Kind {
     let program = title.split(' ').next().unwrap_or_default();
+    // The agent also runs PostgreSQL's program to ask it for a setting or for its version.
+    let is_question = title.split(' ').any(|word| matches!(word, "-C" | "--version"));
     if first {
         Kind::Supervisor
     } else if title.contains("agent-main") {
         Kind::Agent
     } else if title.starts_with("postgres:") {
         Kind::Backend
-    } else if program.ends_with("/postgres") || program == "postgres" {
+    } else if (program.ends_with("/postgres") || program == "postgres") && !is_question {
         Kind::Postmaster
     } else {
         Kind::Other
@@ -383,7 +397,16 @@ mod tests {
         );
         assert_eq!(kind_of("postgres: walwriter", false), Kind::Backend);
         assert_eq!(kind_of("sh -c true", false), Kind::Other);
+        assert_eq!(kind_of("postgres -D trial -C data_directory", false), Kind::Other);
         assert!(is_ours("/run/pgherd/bin/pgherd agent") && is_ours("/usr/bin/pgherd operator --image=x"));
         assert!(!is_ours("/usr/bin/pgherd-e2e writer") && !is_ours("/pause"));
+    }
+
+    #[test]
+    fn a_child_that_has_no_title_of_its_own_yet_is_no_second_postmaster() {
+        let process = |pid, parent, title: &str| Found { pid, parent, title: title.to_owned(), ..Found::default() };
+        let all =
+            [process(7, 1, "pgherd agent-main"), process(8, 7, "postgres -D data"), process(9, 8, "postgres -D data")];
+        assert_eq!(all.each_ref().map(|it| kind_among(it, &all)), [Kind::Agent, Kind::Postmaster, Kind::Backend]);
     }
 }
