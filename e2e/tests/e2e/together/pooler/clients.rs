@@ -37,8 +37,15 @@ impl Clients<'_> {
     pub(super) async fn check_names_and_plans(&self) -> Result<()> {
         self.call("sql -c 'CREATE TABLE planned (one int)'; prepared 4").await?;
         let reset = "SELECT count(*) > 0 FROM pg_stat_activity WHERE query LIKE '%SET application_name = ''pgbench''%' AND usename = 'app'";
-        let is_set = psql(self.namespace, self.primary, "app", reset).await?;
-        claim(is_set.trim() == "t", || "the reset does not set the usual name".to_owned())?;
+        // A pooler chooses the name once it has seen enough running transactions, which takes longer on a busy machine.
+        until("the reset to set the usual name", TIMEOUT / 10, async || {
+            let is_set = psql(self.namespace, self.primary, "app", reset).await?.trim() == "t";
+            if !is_set {
+                self.call("prepared 4").await?;
+            }
+            Ok(Polled::done_if(is_set, || "no session has run such a reset".to_owned()))
+        })
+        .await?;
         let names = self.call("names").await?;
         claim(names == "[]\n[own]\n", || format!("clients have the names {names}"))?;
         self.call("sql -c 'ALTER TABLE planned ADD two int'").await?;
