@@ -10,7 +10,8 @@ use pgherd_e2e::{
 
 use crate::{alone_in_namespace, checks::claim, manifests};
 
-/// Logs in again and again until a second replica has answered, and prints each different answer. The file shows that the first one has.
+/// The script logs in again and again until a second replica has answered, and prints each different answer. It creates the file
+/// `/tmp/reading` once the first replica has answered.
 const READ: &str = r#"
 export PGPASSWORD=$(cat /etc/app/password)
 ask() { psql -XAt -h c-pooler-ro -U app -c 'SELECT pg_is_in_recovery(), pg_postmaster_start_time()' app 2>&1 || true; }
