@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::{
     archive::upload::backlog,
-    base::clock::Boottime,
+    base::{causes::describe_chain, clock::Boottime},
     lease::holding::{LeaseError, Seen},
     postgres::{
         activity::{LOOK_EVERY, await_stall},
@@ -52,6 +52,8 @@ const NODES_LEARN: Duration = Duration::from_secs(2);
 const STAYS_DOWN: Duration = Duration::from_millis(2500);
 /// The bound of the preparing checkpoint when the pod ends: then its Service does not lead to it any more.
 const LAST_CHECKPOINT: Duration = Duration::from_secs(2);
+/// A replica that can take over without a clean stop waits at most so long for the control data of the stopped primary.
+const CONTROL_BEFORE_TAKEOVER: Duration = Duration::from_millis(500);
 /// How long a pod that ends may take to bring the last of its WAL into the archive: nobody waits for it any more.
 const LAST_ARCHIVING: Duration = Duration::from_secs(5);
 
@@ -374,7 +376,18 @@ async fn stop_cleanly(agent: &Agent, why: &str, mode: StopMode, limit: Duration)
     stop_in_mode(agent, mode, if is_replaceable { limit.min(agent.timeouts.stop) } else { limit }).await;
     end_tenure(agent);
     tenure?;
-    timeout(Duration::from_millis(500), agent.server.postgres.control()).await.ok()?.ok()
+    read_last_control(agent, if is_replaceable { CONTROL_BEFORE_TAKEOVER } else { agent.timeouts.stop }).await
+}
+
+/// Without the control data, a clean stop counts as a crash.
+async fn read_last_control(agent: &Agent, limit: Duration) -> Option<ControlData> {
+    let why = match timeout(limit, agent.server.postgres.control()).await {
+        Ok(Ok(control)) => return Some(control),
+        Ok(Err(error)) => describe_chain(&error),
+        Err(_) => format!("pg_controldata did not answer within {limit:?}"),
+    };
+    tracing::warn!(why, "the end of the WAL is unknown, so this stop is not recorded as a clean one");
+    None
 }
 
 /// The last record of the WAL. A stop that was cut short leaves an earlier checkpoint, which commits may have followed.

@@ -5,7 +5,10 @@ use std::time::Duration;
 use pgherd_agent::{lease::store::MemoryRegister, steps::seal::seal};
 use pgherd_core::{
     agent_api::{DataSource, InstanceStatus, Phase, Work, WorkKind},
-    cluster::register::{Handover, Term},
+    cluster::{
+        register::{Handover, Term},
+        retirement::register_retiring,
+    },
 };
 use pgherd_test_kit::wait_while;
 
@@ -236,5 +239,26 @@ async fn a_switchover_waits_for_its_checkpoint_and_the_primary_serves_meanwhile(
     assert!(cluster.register.view().register.shutdown_lsn.is_some(), "the stop was not clean");
     for instance in all {
         instance.terminate().await;
+    }
+}
+
+/// A retirement, an upgrade and a wake-up all rely on the last record that the register names.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_clean_stop_is_recorded_although_the_control_file_is_slow_to_read() {
+    if ran_with_slow_disk() {
+        return;
+    }
+    for is_retired in [true, false] {
+        let cluster = new_cluster(1);
+        let primary = bring_up(&cluster, 1).await.remove(0);
+        cluster.delay_control_file("c-0", SHORT);
+        if is_retired {
+            cluster.register.edit(|register| *register = register_retiring(register).unwrap());
+            wake(&[&primary]).await;
+            wait_released(&cluster).await;
+        }
+        primary.terminate().await;
+        let register = cluster.register.view().register;
+        assert!(register.released && register.shutdown_lsn.is_some(), "the clean stop is not recorded: {register:?}");
     }
 }

@@ -1,8 +1,10 @@
-/* Slows the writes of PostgreSQL's startup process or checkpointer. It is loaded with LD_PRELOAD; slow_disk.rs is its other half.
+/* Slows the writes of PostgreSQL's startup process or checkpointer, and the start of pg_controldata. It is loaded with LD_PRELOAD;
+ * slow_disk.rs is its other half.
  *
- * A link beside the volume names the delay of each write in milliseconds. These processes work in the data directory. */
+ * A link beside the volume names each delay in milliseconds. The two processes of the server work in the data directory. */
 #define _GNU_SOURCE
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -11,13 +13,26 @@
 
 enum { SLICE_MS = 5 };
 
+static long read_link_ms(int folder, const char *link) {
+    char text[16] = {0};
+    return readlinkat(folder, link, text, sizeof text - 1) > 0 ? strtol(text, NULL, 10) : 0;
+}
+
+/* The only argument of pg_controldata is the data directory. */
+__attribute__((constructor)) static void delay_control_data(int count, char **arguments) {
+    if (count == 2 && strcmp(program_invocation_short_name, "pg_controldata") == 0) {
+        const int folder = open(arguments[1], O_DIRECTORY);
+        usleep(read_link_ms(folder, "../../slow-control") * 1000);
+        close(folder);
+    }
+}
+
 static long read_delay_ms(void) {
     /* PostgreSQL writes the title of a process over its first argument. */
     const char *link = strstr(program_invocation_name, ": checkpointer") ? "../../slow-checkpointer"
                        : strstr(program_invocation_name, ": startup")    ? "../../slow-startup"
                                                                          : NULL;
-    char text[16] = {0};
-    return link && readlink(link, text, sizeof text - 1) > 0 ? strtol(text, NULL, 10) : 0;
+    return link ? read_link_ms(AT_FDCWD, link) : 0;
 }
 
 /* The delay is read again and again, so that a test can end it. */

@@ -37,6 +37,15 @@ impl Cluster {
             Writer::Startup => "slow-startup",
             Writer::Checkpointer => "slow-checkpointer",
         };
+        self.set_delay(pod, name, delay);
+    }
+
+    /// Delays each reading of the control file by the agent from now on.
+    pub fn delay_control_file(&self, pod: &str, delay: Duration) {
+        self.set_delay(pod, "slow-control", delay);
+    }
+
+    fn set_delay(&self, pod: &str, name: &str, delay: Duration) {
         let home = self.root.path().join(pod);
         symlink(delay.as_millis().to_string(), home.join("next-delay")).unwrap();
         fs::rename(home.join("next-delay"), home.join(name)).unwrap();
