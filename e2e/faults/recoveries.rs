@@ -127,6 +127,9 @@ pub(crate) async fn segment_missing(scene: &Scene) -> Result<()> {
     let key = keys(&wal).await?.into_iter().find(|key| key.ends_with(&format!("/{gone}.zst")));
     let key = key.ok_or_else(|| format!("{gone} is not in the archive"))?;
     let (there, aside) = (format!("local/{BUCKET}/{key}"), format!("local/{BUCKET}/{NAMESPACE}-aside/{gone}.zst"));
+    // An instance that still has the segment would bring it into the archive again, and so close the gap.
+    let proxy = &scene.backed()?.proxy;
+    proxy.inject(&[Rule::of(StoreFault::Down, "PUT", &[&key])]).await?;
     mc(&["mv", &there, &aside]).await?;
     let outcome = async {
         let target = json!({"lsn": target});
@@ -137,6 +140,7 @@ pub(crate) async fn segment_missing(scene: &Scene) -> Result<()> {
     }
     .await;
     mc(&["mv", &aside, &there]).await?;
+    proxy.heal().await?;
     outcome
 }
 
