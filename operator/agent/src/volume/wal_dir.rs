@@ -91,7 +91,11 @@ pub fn cut_left_timelines(pg_wal: &Path, history: &TimelineHistory) -> io::Resul
         });
         if goes_on {
             match cut_at_switch(fs::read(&path)?, &name, history) {
-                Some(content) => write_durably(&path, &content)?,
+                Some(content) => {
+                    // pg_rewind has removed the mark. Without it, a later promotion would offer the cut file as the original of its name.
+                    write_durably(&pg_wal.join(format!("archive_status/{name}.done")), b"")?;
+                    write_durably(&path, &content)?;
+                }
                 None => fs::remove_file(&path)?,
             }
         }
@@ -131,6 +135,8 @@ mod tests {
     #[test]
     fn what_goes_on_behind_the_position_at_which_its_timeline_was_left_is_cut() {
         let folder = tempfile::tempdir().unwrap();
+        let marks = folder.path().join("archive_status");
+        fs::create_dir(&marks).unwrap();
         for name in [
             "000000010000000000000001",
             "000000010000000000000002",
@@ -149,6 +155,11 @@ mod tests {
         assert_eq!(read("000000010000000000000002"), Some([vec![7; 100], vec![0; 924]].concat()));
         assert_eq!(read("000000010000000000000003"), None);
         assert_eq!(read("000000020000000000000002"), Some(vec![7; 1024]));
+        assert_eq!(
+            list_names(&marks).unwrap(),
+            ["000000010000000000000002.done"],
+            "only the cut file is never archived"
+        );
     }
 
     #[test]
