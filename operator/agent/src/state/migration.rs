@@ -2,7 +2,10 @@
 
 pub(crate) mod proofs;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
@@ -38,8 +41,8 @@ pub(crate) struct ProofMemory {
     pub(crate) ground: Option<Remembered<Ground>>,
     pub(crate) job: Option<Job<()>>,
     pub(crate) rests_until: Option<Instant>,
-    /// The tables that were copied again, and have not been equal since.
-    pub(crate) copied_again: BTreeSet<TableName>,
+    /// The tables that were copied again, and have not been equal since, each with its definition on the source at that time.
+    pub(crate) copied_again: BTreeMap<TableName, Option<String>>,
     /// The tables that differ, and must not be copied again.
     pub(crate) spared: BTreeSet<TableName>,
     pub(crate) inheritance: Option<Inheritance>,

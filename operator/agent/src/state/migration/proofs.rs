@@ -40,6 +40,12 @@ pub(crate) struct Ground {
     pub(crate) unsent: Vec<TableName>,
 }
 
+impl Ground {
+    pub(crate) fn find_source_definition(&self, table: &TableName) -> Option<&String> {
+        self.tables.get(table).map(|Stamp { definitions: [source, _], .. }| source)
+    }
+}
+
 /// What one comparison has shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {

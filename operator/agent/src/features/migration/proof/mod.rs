@@ -60,16 +60,19 @@ pub(super) async fn advance(
     }
     let trouble = compare_due(pair, &ground, is_ordered, memory).await?;
     let tally = memory.proofs.tally(&ground);
-    memory.copied_again.retain(|table| !tally.equal.contains(table));
+    // A change of the source's table is a new cause of differences, against which no copy has been tried yet.
+    memory.copied_again.retain(|table, definition| {
+        !tally.equal.contains(table) && ground.find_source_definition(table) == definition.as_ref()
+    });
     let compared = tally.equal.len() + tally.busy.len();
     let is_reading = !pair.we_lead && (tally.unknown > 0 || memory.job.is_some());
-    if !pair.we_lead && !is_reading && repair(pair, &tally, memory).await? {
+    if !pair.we_lead && !is_reading && repair(pair, &ground, &tally, memory).await? {
         let progress = Some("tables that differ are copied again".to_owned());
         return Ok(Standing { progress, ground, ..Standing::default() });
     }
     // A difference is no obstacle before pgherd has tried to correct it.
     let awaits_repair =
-        |table: &TableName| is_reading && !memory.copied_again.contains(table) && !memory.spared.contains(table);
+        |table: &TableName| is_reading && !memory.copied_again.contains_key(table) && !memory.spared.contains(table);
     let (waiting, differing): (Vec<_>, Vec<_>) =
         tally.differing.iter().cloned().partition(|(table, _)| awaits_repair(table));
     let progress = (tally.unknown + waiting.len() > 0).then(|| {
@@ -115,9 +118,9 @@ async fn compare_due(
 }
 
 /// Whether tables are copied again now. A table that still differs afterwards is left to the user.
-async fn repair(pair: Pair<'_>, tally: &Tally, memory: &mut ProofMemory) -> Result<bool, SqlError> {
+async fn repair(pair: Pair<'_>, ground: &Ground, tally: &Tally, memory: &mut ProofMemory) -> Result<bool, SqlError> {
     let wanted = Vec::from_iter(
-        tally.differing.iter().map(|(table, _)| table).filter(|table| !memory.copied_again.contains(*table)),
+        tally.differing.iter().map(|(table, _)| table).filter(|table| !memory.copied_again.contains_key(*table)),
     );
     if wanted.is_empty() {
         return Ok(false);
@@ -132,10 +135,12 @@ async fn repair(pair: Pair<'_>, tally: &Tally, memory: &mut ProofMemory) -> Resu
                 table,
                 "a migrated table differs from the source, so it is copied again"
             );
-            memory.copied_again.insert((link.database.clone(), table));
+            let table = (link.database.clone(), table);
+            let definition = ground.find_source_definition(&table).cloned();
+            memory.copied_again.insert(table, definition);
         }
     }
-    memory.spared = wanted.into_iter().filter(|table| !memory.copied_again.contains(*table)).cloned().collect();
+    memory.spared = wanted.into_iter().filter(|table| !memory.copied_again.contains_key(*table)).cloned().collect();
     let has_begun = memory.copied_again.len() > before;
     if has_begun {
         memory.rests_until = None;

@@ -56,6 +56,21 @@ async fn values_that_each_server_has_computed_for_itself_are_copied_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_table_that_the_source_rewrites_right_after_its_second_copy_is_copied_once_more() {
+    let mut it = Migration::begin(Login::Ordinary, USERS).await;
+    let rewrite = format!("{UNGUARDED}; ALTER TABLE users ALTER name TYPE text USING name || '!'");
+    it.there(&rewrite).await;
+    it.request.goal = MigrationGoal::Here;
+    await_report(&it.own, &it.request, |report| report.message.iter().any(|it| it.contains("copied again"))).await;
+    // The agent compares nothing until it is asked again.
+    wait_while("the second copy is not done", async || it.here(ALL_USERS).await != it.there(ALL_USERS).await).await;
+    it.there(&rewrite).await;
+    it.arrive(MigrationGoal::Here).await;
+    it.assert_equal(ALL_USERS).await;
+    it.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_table_that_a_client_has_written_here_is_named_and_keeps_its_rows() {
     let mut it = Migration::begin(Login::Superuser, USERS).await;
     it.here("INSERT INTO users VALUES (-1, 'only here')").await;
