@@ -117,7 +117,8 @@ fn with_servers() -> Vec<Part> {
         served("servers-long", &[Release], 25, SERVERS, &format!("({servers}) - ({MAIN_MODULES})")).reading_pages(),
         served("postgres-17", &[Release], 3, SERVERS, with_17).with("postgres-17.sh"),
         served("serving-17", &[Release], 10, ALL_OF_AGENT, "binary(=agent) & test(serving::)").with("postgres-17.sh"),
-        served("migrations-17", &[Release], 8, ALL_OF_AGENT, "binary(=agent) & test(/^migrations::/)").with("agent-postgres.sh 17"),
+        // The part `hard-17` migrates the hard databases, and has the time limit that they need.
+        served("migrations-17", &[Release], 8, ALL_OF_AGENT, "binary(=agent) & test(/^migrations::/) - test(/::hard::/)").with("agent-postgres.sh 17"),
         served("lives", &[Release], 5, ALL_OF_AGENT, "binary(=agent) & test(/^lives::/)").with("postgres-17.sh").variable("PGHERD_LIVES", "10"),
         served("released", &[Release], 4, ALL_OF_BACKUPS, released).needs("samples").on(Shared)
             .with("released.sh").with("postgres-17.sh"),
