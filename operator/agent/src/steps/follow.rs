@@ -87,10 +87,8 @@ pub async fn start(agent: &Agent, register: &Register, upstream: Option<&str>) -
             // A fresh copy lacks WAL that only the archive has, as a rule.
             if read_local(&agent.layout)?.term != Term(0) {
                 agent.server.note_upstream_met();
-            } else if agent.server.postgres.control().await?.lsn > theirs.lsn {
-                // Right after a segment switch, pg_rewind names a position that an idle primary has not written. The standby would not
-                // open before the next WAL record.
-                session.checkpoint().await?;
+            } else {
+                ask_for_needed_wal(agent, session.as_ref(), theirs.lsn).await?;
             }
             // An old data directory goes once the new one streams, unless it takes the room that the start needs.
             if volume::validate_room(&agent.layout).is_err() {
@@ -104,6 +102,15 @@ pub async fn start(agent: &Agent, register: &Register, upstream: Option<&str>) -
             start_detached(agent).await
         }
     }
+}
+
+/// Right after a segment switch, pg_rewind names a position that an idle primary has not `written`. The standby would not open before the
+/// next WAL record.
+async fn ask_for_needed_wal(agent: &Agent, session: &dyn UpstreamSession, written: Lsn) -> Result<(), StepError> {
+    if agent.server.postgres.control().await?.lsn > written {
+        session.checkpoint().await?;
+    }
+    Ok(())
 }
 
 /// Starts the server as a standby that follows nobody.
@@ -317,6 +324,9 @@ async fn check_when_silent(
         return Ok(());
     }
     let kept_from = session.ensure_slot(&slot_name(&agent.identity.pod)).await?;
+    if !agent.server.has_answered() {
+        ask_for_needed_wal(agent, session.as_ref(), theirs.lsn).await?;
+    }
     let Some((waited_at, position)) = find_wait_for_wal(agent, sample) else { return Ok(()) };
     let segment_bytes = match sample {
         Some(sample) => sample.segment_bytes,

@@ -3,11 +3,18 @@
 
 use std::fs;
 
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use pgherd_agent::{lease::store::MemoryRegister, postgres::binaries::Binaries, steps::seal::seal};
-use pgherd_core::{agent_api::DataSource, cluster::register::Term};
+use pgherd_core::{
+    agent_api::{DataSource, InstanceStatus},
+    cluster::register::Term,
+};
 
 use crate::support::{
-    Cluster,
+    Cluster, Instance,
     programs::ran_with_rewind,
     takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_write, wake, written},
 };
@@ -101,26 +108,23 @@ async fn a_rewound_instance_whose_source_is_lost_too_early_is_rebuilt() {
     third.terminate().await;
 }
 
-/// pg_rewind, but its source has just begun a new segment.
-fn write_rewind_after_a_switch() -> String {
+/// pg_rewind, but its source has just begun a new segment. The shell runs `before` and `after` around both, and `ask` queries the source.
+fn write_rewind_after_a_switch(before: &str, after: &str) -> String {
     let program = |name| Binaries::observe().unwrap().program(name).display().to_string();
     format!(
         "#!/bin/sh\nfor a in \"$@\"; do case $a in --target-pgdata=*) d=${{a#*=}};; esac; done\n\
-         for s in \"$d\"/../../../c-1/socket/.s.PGSQL.*[0-9]; do\n\
-         {} -h \"$(dirname \"$s\")\" -p \"${{s##*.}}\" -U postgres -Atc 'SELECT pg_switch_wal()' || exit 1\ndone\nexec {} \"$@\"\n",
+         s=$(ls \"$d\"/../../../c-1/socket/.s.PGSQL.*[0-9])\n\
+         ask() {{ {} -h \"$(dirname \"$s\")\" -p \"${{s##*.}}\" -U postgres -Atc \"$1\"; }}\n\
+         {before}\nask 'SELECT pg_switch_wal()' && {} \"$@\" || exit 1\n{after}\n",
         program("psql"),
         program("pg_rewind")
     )
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_replica_that_was_rewound_right_after_a_segment_switch_opens_although_its_primary_is_idle() {
-    if ran_with_rewind(&write_rewind_after_a_switch()) {
-        return;
-    }
-    let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
+/// Promotes the replica of an idle pair, while the primary has a commit of its own. Returns the former primary and its successor.
+async fn promote_behind_a_commit(cluster: &mut Cluster) -> (Instance, Instance) {
     cluster.config.parameters.insert("autovacuum".into(), "off".into());
-    let mut all = bring_up(&cluster, 2).await;
+    let mut all = bring_up(cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     seal(&second.agent, Term(2)).await.unwrap();
     session(&first, "app")
@@ -131,16 +135,55 @@ async fn a_replica_that_was_rewound_right_after_a_segment_switch_opens_although_
     cluster.register.edit(|register| register.seal_term = Term(2));
     wake(&[&first, &second]).await;
     wait_for(&first, "stopped as primary", |status| !status.is_primary).await;
-    claim(&cluster, &second, &[], 2, 0).await;
+    claim(cluster, &second, &[], 2, 0).await;
+    (first, second)
+}
+
+fn is_rewound(status: &InstanceStatus) -> bool {
+    status.source.as_ref().is_some_and(|it| it.source == DataSource::Rewind)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_was_rewound_right_after_a_segment_switch_opens_although_its_primary_is_idle() {
+    if ran_with_rewind(&write_rewind_after_a_switch("", "")) {
+        return;
+    }
+    let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
+    let (first, second) = promote_behind_a_commit(&mut cluster).await;
 
     // The primary's background writer may write a record within 15 s, so the test does not wait for the replica first.
-    wait_for(&first, "started", |status| {
-        status.source.as_ref().is_some_and(|it| it.source == DataSource::Rewind) && status.term == Term(2)
-    })
-    .await;
+    wait_for(&first, "started", |status| is_rewound(status) && status.term == Term(2)).await;
     let needed = first.agent.server.postgres.control().await.unwrap().lsn;
     assert!(written(&second).await >= needed, "the primary has not written up to {needed}");
     wait_for(&first, "a replica", streams).await;
+    first.terminate().await;
+    second.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_was_rewound_after_a_switch_opens_although_its_idle_primary_was_unreachable_at_first() {
+    // The checkpoint that follows a promotion would write the missing record. On a slow machine it is over already.
+    let settle = "q='SELECT checkpoint_lsn FROM pg_control_checkpoint()'; c=$(ask \"$q\")\n\
+        for _ in $(seq 50); do [ \"$(ask \"$q\")\" = \"$c\" ] || break; sleep 0.1; done";
+    // A stopped background writer keeps the primary idle, and a stopped postmaster accepts no connection.
+    let freeze = "kill -STOP $(ask \"SELECT pid FROM pg_stat_activity WHERE backend_type = 'background writer'\") \
+        $(head -n 1 \"$d\"/../../../c-1/volume/pgdata/postmaster.pid)";
+    if ran_with_rewind(&write_rewind_after_a_switch(settle, freeze)) {
+        return;
+    }
+    let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
+    let (first, second) = promote_behind_a_commit(&mut cluster).await;
+    let pid_file = |instance: &Instance| instance.agent.layout.pgdata.join("postmaster.pid");
+    let status = wait_for(&first, "started", |status| is_rewound(status) && pid_file(&first).exists()).await;
+    assert_ne!(status.term, Term(2), "it has met its primary before its start");
+
+    let postmaster = fs::read_to_string(pid_file(&second)).unwrap().lines().next().unwrap().parse().unwrap();
+    kill(Pid::from_raw(postmaster), Signal::SIGCONT).unwrap();
+    wait_for(&first, "a replica", streams).await;
+
+    let question = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'background writer'";
+    let writer = session(&second, "postgres").await.query(question, &[]).await.unwrap()[0].get(0);
+    kill(Pid::from_raw(writer), Signal::SIGCONT).unwrap();
     first.terminate().await;
     second.terminate().await;
 }
