@@ -99,6 +99,8 @@ fill_and_free() {
   until_ok 180 "retention to delete backups from the full store" has_backups 1
   until_ok 180 "$segment to be archived" is_archived "$segment"
   log "a shorter retention has freed the full store"
+  # Retention frees about 7 MB, which is not enough for the next row's segment too.
+  in_store rm /data/filler
 }
 
 is_detached() { ! grep --quiet "$1" /proc/self/mounts; }
