@@ -104,8 +104,8 @@ pub async fn start(agent: &Agent, register: &Register, upstream: Option<&str>) -
     }
 }
 
-/// Right after a segment switch, pg_rewind names a position that an idle primary has not `written`. The standby would not open before the
-/// next WAL record.
+/// Asks the primary for a checkpoint if this standby needs WAL beyond the position `written`. Right after a segment switch, pg_rewind names
+/// a position that an idle primary has not reached, and the standby would not open before the next WAL record.
 async fn ask_for_needed_wal(agent: &Agent, session: &dyn UpstreamSession, written: Lsn) -> Result<(), StepError> {
     if agent.server.postgres.control().await?.lsn > written {
         session.checkpoint().await?;

@@ -92,7 +92,7 @@ pub fn cut_left_timelines(pg_wal: &Path, history: &TimelineHistory) -> io::Resul
         if goes_on {
             match cut_at_switch(fs::read(&path)?, &name, history) {
                 Some(content) => {
-                    // pg_rewind has removed the mark. Without it, a later promotion would offer the cut file as the original of its name.
+                    // Without this mark, PostgreSQL would archive the cut file in place of the whole segment after a promotion.
                     write_durably(&pg_wal.join(format!("archive_status/{name}.done")), b"")?;
                     write_durably(&path, &content)?;
                 }
