@@ -13,10 +13,13 @@ use pgherd_core::{
     cluster::register::Term,
 };
 
-use crate::support::{
-    Cluster, Instance,
-    programs::ran_with_rewind,
-    takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_write, wake, written},
+use crate::{
+    slowness::signal_postgres,
+    support::{
+        Cluster, Instance,
+        programs::ran_with_rewind,
+        takeover::{bring_up, claim, first_register, session, streams, wait_for, wait_write, wake, written},
+    },
 };
 
 /// pg_rewind, but before it runs its target has removed all of its WAL but the newest segment.
@@ -108,7 +111,8 @@ async fn a_rewound_instance_whose_source_is_lost_too_early_is_rebuilt() {
     third.terminate().await;
 }
 
-/// pg_rewind, but its source has just begun a new segment. The shell runs `before` and `after` around both, and `ask` queries the source.
+/// Writes a script that makes the source begin a new segment, and then runs pg_rewind. The shell commands `before` come first, and the
+/// commands `after` come last. They can query the source with the function `ask`.
 fn write_rewind_after_a_switch(before: &str, after: &str) -> String {
     let program = |name| Binaries::observe().unwrap().program(name).display().to_string();
     format!(
@@ -162,7 +166,8 @@ async fn a_replica_that_was_rewound_right_after_a_segment_switch_opens_although_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_was_rewound_after_a_switch_opens_although_its_idle_primary_was_unreachable_at_first() {
-    // The checkpoint that follows a promotion would write the missing record. On a slow machine it is over already.
+    // The checkpoint that follows a promotion would write the missing record, so the script waits for it. The wait has a limit,
+    // because that checkpoint may have ended before the script begins.
     let settle = "q='SELECT checkpoint_lsn FROM pg_control_checkpoint()'; c=$(ask \"$q\")\n\
         for _ in $(seq 50); do [ \"$(ask \"$q\")\" = \"$c\" ] || break; sleep 0.1; done";
     // A stopped background writer keeps the primary idle, and a stopped postmaster accepts no connection.
@@ -181,9 +186,7 @@ async fn a_replica_that_was_rewound_after_a_switch_opens_although_its_idle_prima
     kill(Pid::from_raw(postmaster), Signal::SIGCONT).unwrap();
     wait_for(&first, "a replica", streams).await;
 
-    let question = "SELECT pid FROM pg_stat_activity WHERE backend_type = 'background writer'";
-    let writer = session(&second, "postgres").await.query(question, &[]).await.unwrap()[0].get(0);
-    kill(Pid::from_raw(writer), Signal::SIGCONT).unwrap();
+    signal_postgres(&second, Signal::SIGCONT);
     first.terminate().await;
     second.terminate().await;
 }

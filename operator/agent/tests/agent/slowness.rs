@@ -26,7 +26,7 @@ use crate::support::{
     watched,
 };
 
-fn signal_postgres(instance: &Instance, signal: Signal) {
+pub(crate) fn signal_postgres(instance: &Instance, signal: Signal) {
     for pid in stray::processes(&instance.agent.layout.pgdata) {
         // A session may have ended since it was listed.
         let _ = kill(pid, signal);
