@@ -45,7 +45,8 @@ C
 }
 
 is_ready() { k wait --for=condition=Ready --timeout=1s postgrescluster/shop; }
-has_moved() { [ "$(k get postgrescluster shop -o 'jsonpath={.status.primary}')" = shop-1 ] && is_ready; }
+find_primary() { k get postgrescluster shop -o 'jsonpath={.status.primary}'; }
+has_moved_to() { [ "$(find_primary)" = "$1" ] && is_ready; }
 
 # The pool has one server connection, so the second client waits for the first.
 crowd_pooler() {
@@ -63,7 +64,7 @@ rules() { on_node curl -sS http://127.0.0.1:19090/api/v1/rules | jq -c '.data.gr
 rules_work() { [ "$(rules | jq -r .health | sort -u)" = ok ]; }
 
 main() {
-  local question firing count=0
+  local question firing replica count=0
   [ "$(engine)" = embedded ] || die "the dashboard is tried in the network of the embedded Kubernetes; this is another one (e2e/cluster/README.md)"
   need_root
   install_pgherd
@@ -97,8 +98,10 @@ C
   until_ok 120 "metrics of both instances" has_data 'count(pg_up == 1) == 2'
   until_ok 120 "metrics of the operator" has_data 'pgherd_cluster_ready == 1'
   until_ok 180 "the backup" k wait --for=condition=Ready --timeout=1s backup/one
-  k annotate postgrescluster shop pgherd.dev/switchover=shop-1 >/dev/null
-  until_ok 120 "the switchover" has_moved
+  # Either instance can be the first primary.
+  if [ "$(find_primary)" = shop-0 ]; then replica=shop-1; else replica=shop-0; fi
+  k annotate postgrescluster shop "pgherd.dev/switchover=$replica" >/dev/null
+  until_ok 120 "the switchover" has_moved_to "$replica"
   until_ok 120 "the switchover's metrics" has_data 'increase(pgherd_failovers_total[1h]) > 0'
   crowd_pooler
   for question in client_waiting_connections client_maxwait_seconds server_active_connections; do
