@@ -65,7 +65,7 @@ pub(super) async fn reconcile(role: Arc<Watched<PostgresRole>>, context: Arc<Con
     let state = keep_role(&context, &role, cluster.as_deref(), &declared).await?;
     let again = match state {
         RoleState::Waiting(..) if cluster.is_some_and(|cluster| expects_primary(&cluster)) => SOON,
-        RoleState::Waiting(..) | RoleState::Ready(..) => LOOK_AGAIN,
+        RoleState::Waiting(..) | RoleState::Ready(..) | RoleState::Refused(Reason::Pending, _) => LOOK_AGAIN,
         RoleState::Refused(..) => SELDOM,
     };
     publish_status(&context, &role, &declared, &state).await?;

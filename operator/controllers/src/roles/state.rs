@@ -1,6 +1,7 @@
 //! The state of a PostgresRole, and the conditions that show it. Pure.
 
 use jiff::Timestamp;
+use kube::ResourceExt;
 use pgherd_core::postgres::roles::RoleProblem;
 use pgherd_crds::{
     PostgresCluster, Reason,
@@ -39,7 +40,7 @@ impl RoleState {
                 Err(Pause::Retired) => Self::Ready(Reason::Retired, "a retired cluster applies no roles".into()),
                 Err(Pause::Suspended) => Self::Waiting(Reason::Suspended, format!("{why}, and is suspended")),
                 // A standby has yet to write the Secrets.
-                Err(Pause::Standby) | Ok(()) => Self::Waiting(Reason::Pending, why),
+                Err(Pause::Standby) | Ok(()) => Self::wait_for_cluster(why, cluster),
             },
             Verdict::OnStandby { message, has_secrets: true } => Self::Ready(Reason::Standby, message),
             Verdict::OnStandby { message, has_secrets: false } => Self::Refused(Reason::RoleRefused, message),
@@ -52,6 +53,20 @@ impl RoleState {
                 Self::Ready(Reason::Ready, texts.join("; "))
             }
         }
+    }
+
+    /// A role stalls with the cluster that it waits for. Otherwise it would keep a sync running, and block the commit that repairs the cluster.
+    fn wait_for_cluster(why: String, cluster: &PostgresCluster) -> Self {
+        let current =
+            cluster.status.as_ref().filter(|status| status.observed_generation == cluster.metadata.generation);
+        if !current.is_some_and(|status| status.is_true(STALLED)) {
+            return Self::Waiting(Reason::Pending, why);
+        }
+        let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+        Self::Refused(
+            Reason::Pending,
+            format!("{why}, and is stalled: run kubectl pgherd explain {name} -n {namespace}"),
+        )
     }
 
     /// A waiting role has no `Reconciling`, so that a slow start of the cluster does not use up the grace period of a refusal.
@@ -90,6 +105,25 @@ mod tests {
         ] {
             let ready = RoleState::of(verdict, &cluster(spec)).list_conditions(&[], Timestamp::UNIX_EPOCH).remove(0);
             assert_eq!((ready.holds(), ready.reason.as_str()), expected, "{spec}");
+        }
+    }
+
+    #[test]
+    fn a_waiting_role_stalls_with_its_cluster_until_the_cluster_is_changed() {
+        let now = Timestamp::UNIX_EPOCH;
+        for (is_stalled, generation, expected) in
+            [(false, 1, "Ready=False"), (true, 1, "Ready=False Stalled=True"), (true, 2, "Ready=False")]
+        {
+            let mut cluster = cluster("{instances: 1, storage: {size: 1Gi}}");
+            cluster.metadata.generation = Some(generation);
+            let status = cluster.status.get_or_insert_default();
+            status.observed_generation = Some(1);
+            status.conditions =
+                stamp(&[], vec![Draft::new(STALLED, is_stalled, Reason::BackupsFound, "")], Some(1), now);
+            let drafts = RoleState::of(Verdict::Pending(String::new()), &cluster).list_conditions(&[], now);
+            let found: Vec<_> =
+                stamp(&[], drafts, Some(1), now).iter().map(|c| format!("{}={}", c.type_, c.status)).collect();
+            assert_eq!(found.join(" "), expected, "stalled: {is_stalled}, generation {generation}");
         }
     }
 
