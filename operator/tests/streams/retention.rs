@@ -75,8 +75,12 @@ async fn what_is_beyond_the_retention_goes_and_what_is_in_use_stays(brand: Brand
     let (sender, mut progress) = watch::channel(BackupProgress::default());
     let mut options = BackupOptions::new(server.connect(), location.clone());
     (options.max_rate, options.level) = (Some(12 << 10), -7);
-    let running = tokio::spawn(run_backup(options, sender, CancellationToken::new()));
-    progress.wait_for(|progress| progress.stored_bytes > 0).await.unwrap();
+    // The backup is not polled during the two prunes, so it can't complete before them on a slow store.
+    let mut running = Box::pin(run_backup(options, sender, CancellationToken::new()));
+    tokio::select! {
+        begun = progress.wait_for(|progress| progress.stored_bytes > 0) => drop(begun.unwrap()),
+        ended = &mut running => panic!("the backup has ended too early: {:?}", ended.err()),
+    }
     let lock = format!("{}/locks/{second}.reader.json", location.root());
     store.put(&lock, bytes::Bytes::from_static(b"{}")).await.unwrap();
     let done = apply_prune(&store, &location, &keep_last(1), &plan).await.unwrap();
@@ -90,7 +94,7 @@ async fn what_is_beyond_the_retention_goes_and_what_is_in_use_stays(brand: Brand
     let plan = plan_prune(&store, &location, &keep_last(1)).await.unwrap();
     let done = apply_prune(&store, &location, &keep_last(1), &plan).await.unwrap();
     assert_eq!(done.backups, [second]);
-    let newest = running.await.unwrap().unwrap().record.id;
+    let newest = running.await.unwrap().record.id;
     assert_eq!(ids(&store, &location).await, [third.clone(), newest.clone()]);
     for id in [&third, &newest] {
         let location = BackupLocation { cluster: location.clone(), backup_id: id.clone() };
