@@ -12,7 +12,9 @@ PREFIX=samples-$$
 SUM="SELECT count(*), md5(string_agg(id || ':' || name, ',' ORDER BY id)) FROM item"
 
 k() { kubectl --namespace samples "$@"; }
-sql() { k exec "$1" -c postgres -- psql -XqAt -v ON_ERROR_STOP=1 -c "$2" app; }
+find_primary() { k get "pgc/$1" -o 'jsonpath={.status.primary}'; }
+# sql CLUSTER STATEMENT : runs it on the primary, which can be either instance of a new cluster.
+sql() { k exec "$(find_primary "$1")" -c postgres -- psql -XqAt -v ON_ERROR_STOP=1 -c "$2" app; }
 add_rows() { sql "$1" "INSERT INTO item (name) SELECT md5(random()::text) FROM generate_series(1, 1000)"; }
 is_archived() { [ "$(sql "$1" "SELECT last_archived_wal >= '$2' FROM pg_stat_archiver")" = t ]; }
 
@@ -37,14 +39,14 @@ spec:
     encryption: $3
 END
   k wait --for=condition=Ready --timeout=5m "pgc/$1"
-  sql "$1-0" "CREATE TABLE item (id serial PRIMARY KEY, name text)"
-  add_rows "$1-0"
+  sql "$1" "CREATE TABLE item (id serial PRIMARY KEY, name text)"
+  add_rows "$1"
   jq -n --arg name "$1" '{apiVersion: "pgherd.dev/v1alpha1", kind: "Backup", metadata: {$name}, spec: {clusterRef: {$name}}}' | k apply -f -
   k wait --for=condition=Ready --timeout=5m "pgb/$1"
-  add_rows "$1-0"
+  add_rows "$1"
 }
 
-# note KEY POD : records the sum of the rows, and waits until the archive has them.
+# note KEY CLUSTER : records the sum of the rows, and waits until the archive has them.
 note() {
   local sum segment
   sum=$(sql "$2" "$SUM")
@@ -65,7 +67,7 @@ END
 }
 
 main() {
-  local identity=$WORK/sample/age-identity.txt
+  local replica identity=$WORK/sample/age-identity.txt
   trap stop EXIT
   need_unpacked age-keygen age
   mkdir "$WORK/sample"
@@ -77,16 +79,17 @@ main() {
   k create secret generic age --from-file="identity=$identity"
 
   create sealed 1 "{recipients: [$(age-keygen -y "$identity")], identitySecretRef: {name: age}}"
-  note sealed sealed-0
+  note sealed sealed
   create old 2 null
   k get pgb old -o 'jsonpath=first {.status.id}{"\n"}' >>"$WORK/sample/expected"
-  sql old-0 "SELECT pg_create_restore_point('before-switch')"
-  note point old-0
-  k annotate pgc old pgherd.dev/switchover=old-1
-  k wait --for='jsonpath={.status.primary}=old-1' --timeout=5m pgc/old
+  sql old "SELECT pg_create_restore_point('before-switch')"
+  note point old
+  if [ "$(find_primary old)" = old-0 ]; then replica=old-1; else replica=old-0; fi
+  k annotate pgc old "pgherd.dev/switchover=$replica"
+  k wait --for="jsonpath={.status.primary}=$replica" --timeout=5m pgc/old
   k wait --for=condition=Ready --timeout=5m pgc/old
-  add_rows old-1
-  note end old-1
+  add_rows old
+  note end old
 
   kubectl delete namespace samples
   take_objects >"$WORK/sample/bucket.tar"
