@@ -165,6 +165,8 @@ impl Trial {
 
     /// The primary hangs with WAL that its replica lacks, and goes on after the failover.
     async fn diverge(&self) -> Result<()> {
+        // This keeps the next checkpoint short. A primary that goes on without its stopped replica would block the failover.
+        self.ask("CHECKPOINT").await?;
         let (before, primary) = (self.source.status().await?, containers::of_pod(self.namespace(), &self.pod())?);
         let senders = primary.processes.iter().filter(|process| process.title.contains("walsender"));
         containers::send("STOP", &senders.map(|process| process.pid).collect::<Vec<_>>()).await?;
