@@ -30,7 +30,7 @@ use super::{
     verification::{verify, wait_verified},
 };
 use crate::{
-    checks::{DIGEST, NOW, archive_segment, claim, fail_over, fill, take_backup, wait_complaint},
+    checks::{DIGEST, NOW, archive_segment, claim, fail_over, fill, take_backup, wait_complaint, wait_first_backup},
     in_namespace, manifests,
 };
 
@@ -113,6 +113,7 @@ async fn with_workload_identity_a_cluster_is_backed_up_fails_over_and_is_restore
         let more = format!("{identity}{}  backup: {{objectStore: {store}, maxRate: 2Mi}}\n", manifests::REQUIRED);
         apply(namespace, &manifests::cluster("c", 3, &more)).await?;
         cluster.wait_ready(3).await?;
+        wait_first_backup(&cluster).await?;
         psql(namespace, &cluster.primary().await?, "app", &fill(50_000)).await?;
         let backup = take_backup(client, namespace, "b", "c").await?.status.unwrap_or_default();
         claim(backup.bytes_done > Some(2 * TOKEN_SECONDS * (2 << 20)), || format!("one token was enough for {backup:?}"))?;

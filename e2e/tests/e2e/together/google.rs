@@ -23,7 +23,7 @@ use super::{
     verification::{verify, wait_verified},
 };
 use crate::{
-    checks::{DIGEST, NOW, archive_segment, claim, fail_over, fill, source_of, take_backup},
+    checks::{DIGEST, NOW, archive_segment, claim, fail_over, fill, source_of, take_backup, wait_first_backup},
     in_namespace, manifests,
 };
 
@@ -64,6 +64,7 @@ async fn with_a_key_file_a_cluster_is_backed_up_verified_scaled_and_restored_aft
         apply(namespace, &secret.to_string()).await?;
         apply(namespace, &manifests::cluster("c", 1, &format!("  backup: {{objectStore: {store}}}\n"))).await?;
         cluster.wait_ready(1).await?;
+        wait_first_backup(&cluster).await?;
         psql(namespace, "c-0", "app", &fill(50_000)).await?;
         let backup = take_backup(client, namespace, "b", "c").await?.status.unwrap_or_default();
         claim(backup.destination.as_ref().is_some_and(|at| at.starts_with("gs://backups/")), || format!("{backup:?}"))?;

@@ -14,7 +14,7 @@ use pgherd_e2e::{
 
 use super::retention::wait_schedule;
 use crate::{
-    checks::{claim, fill, take_backup},
+    checks::{claim, fill, take_backup, wait_first_backup},
     in_namespace, manifests,
 };
 
@@ -26,7 +26,9 @@ const NEVER: &str = "0 0 1 1 *";
 async fn a_good_backup_is_verified_and_a_damaged_one_is_named() -> Result<()> {
     in_namespace("e2e-verification", async |client, namespace| {
         apply(namespace, &manifests::cluster("c", 1, &manifests::backup_to_store())).await?;
-        Cluster::new(client, namespace, "c").wait_ready(1).await?;
+        let cluster = Cluster::new(client, namespace, "c");
+        cluster.wait_ready(1).await?;
+        wait_first_backup(&cluster).await?;
         psql(namespace, "c-0", "app", &fill(100_000)).await?;
         let backup = take_backup(client, namespace, "b", "c").await?;
         verify(namespace, "select count(*) = 100000 from goods").await?;
@@ -72,6 +74,7 @@ async fn a_good_backup_is_verified_and_a_damaged_one_is_named() -> Result<()> {
     .await
 }
 
+/// A test restore takes the newest backup, so the cluster's automatic first backup must not come after the one that a test watches.
 pub(super) async fn verify(namespace: &str, statement: &str) -> Result<()> {
     let more = format!("  verify:\n    every: 7d\n    sql: [\"{statement}\"]\n");
     apply(namespace, &format!("{}{more}", manifests::schedule("s", "c", NEVER))).await.map(drop)
