@@ -65,7 +65,7 @@ impl RoleState {
         let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
         Self::Refused(
             Reason::Pending,
-            format!("{why}, and is stalled: run kubectl pgherd explain {name} -n {namespace}"),
+            format!("{why}. The cluster is stalled: run kubectl pgherd explain {name} -n {namespace}"),
         )
     }
 
