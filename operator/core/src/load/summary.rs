@@ -176,7 +176,7 @@ impl Share {
             load: Load([(session.wait, ms)].into()),
             long_ms: part(session.is_long()),
             spilling_ms: part(session.spills()),
-            blocking_ms: part(session.is_long()) * session.followers,
+            blocking_ms: ms * session.followers,
             weighted_age: session.running_us.saturating_mul(ms),
             ..Self::default()
         }

@@ -45,6 +45,8 @@ struct Court<'a> {
     long_ms: u64,
     /// The long work of the heaviest statement that nothing explains. A smaller claim would only distract from it.
     unexplained_ms: u64,
+    /// The part of [`Summary::lock_roots`] behind statements that have a cause of their own.
+    explained_roots_ms: u64,
 }
 
 /// A cause comes before those that it can bring about: locks and slow statements fill a pool, and slow statements use up the CPU.
@@ -106,6 +108,7 @@ impl<'a> Court<'a> {
             total_ms: all_ms.saturating_sub(own().map(|share| share.load.total()).sum()) + connecting_ms,
             long_ms: long_ms.saturating_sub(own().map(|share| share.long_ms).sum()),
             unexplained_ms: 0,
+            explained_roots_ms: 0,
         }
     }
 
@@ -162,6 +165,7 @@ impl<'a> Court<'a> {
                 self.unexplained_ms = self.unexplained_ms.max(long_ms.saturating_sub(share.load.of(Disk)));
                 continue;
             };
+            self.explained_roots_ms += share.blocking_ms;
             let (ms, long_ms) = (work_ms + followers_ms, long_ms + followers_ms);
             match claims.iter_mut().find(|known| known.cause.is_like(&cause)) {
                 Some(known) => (known.ms, known.long_ms) = (known.ms + ms, known.long_ms + long_ms),
@@ -201,13 +205,16 @@ impl<'a> Court<'a> {
     fn measure_unexamined_roots(&self) -> u64 {
         let is_examined = |share: &Share| list_tables_of(self.summary, share).iter().any(|table| table.work() > 0);
         let holders = self.summary.statements.iter().filter(|share| share.blocking_ms > 0 && !is_examined(share));
-        holders.map(|share| share.blocking_ms.saturating_mul(work_of(share)) / share.load.total().max(1)).sum()
+        // A short statement may have no table, or one that is never among the busiest. So it waits only for the first look.
+        let has_look = self.summary.list_tables().iter().any(|table| table.work() > 0);
+        let open_work = |share: &Share| if has_look { work_of(share).min(share.long_ms) } else { work_of(share) };
+        holders.map(|share| share.blocking_ms.saturating_mul(open_work(share)) / share.load.total().max(1)).sum()
     }
 
     /// It leaves out the waits that have another root, or may still turn out to have one.
     fn claim_contention(&self) -> Option<Claim<'a>> {
         let roots = &self.summary.lock_roots;
-        let others_ms = roots.of(Replica) + roots.of(Disk) + self.measure_unexamined_roots();
+        let others_ms = roots.of(Replica) + roots.of(Disk) + self.explained_roots_ms + self.measure_unexamined_roots();
         let others_ms = (others_ms + self.summary.unmoved_lock_ms).min(roots.total());
         let ms = self.summary.load.of(Lock) - self.measure_followers(others_ms);
         let cause = Cause::Contention(self.find_most(Lock)?, self.summary);

@@ -3,7 +3,7 @@
 use super::*;
 use crate::load::{
     Backend,
-    WaitKind::{Advisory, Cpu, Disk, Lock, Replica},
+    WaitKind::{Advisory, Client, Cpu, Disk, Lock, Replica},
     bottleneck::find_bottleneck,
     holders::HolderKind,
     tables::TableName,
@@ -98,6 +98,25 @@ fn sessions_are_said_to_take_turns_only_when_no_other_root_is_left() {
     assert_eq!(behind(SEARCH, &[scan]), "missingIndex");
     assert_eq!(behind(unexplained, &[scan, read_little]), "lockContention");
     assert_eq!(behind(unexplained, &[scan, read_little, |it| it.unmoved_lock_ms = 900]), "none");
+}
+
+#[test]
+fn the_waits_behind_a_holder_count_for_its_cause_however_short_its_statement_is() {
+    let behind = |running_us, changes: &[fn(&mut Summary)]| {
+        let mut record = with(&[(3, Lock, "UPDATE")], changes);
+        let holder =
+            Backend { wait: Cpu, statement: SEARCH.to_owned(), running_us, followers: 3, ..Backend::default() };
+        record.summary.add(&Summary::of_sessions(&[holder], 50_000));
+        // For the rest of the minute, the holders were between two statements.
+        record.summary.lock_roots.0 = [(Cpu, 150_000), (Client, 30_000)].into();
+        name(&record)
+    };
+    for running_us in [5_000, 100_000] {
+        assert_eq!(behind(running_us, &[]), "none", "the tables were not looked at yet");
+        assert_eq!(behind(running_us, &[scan]), "missingIndex", "the statement has run for {running_us} microseconds");
+    }
+    let look_elsewhere: fn(&mut Summary) = |it| it.tables[0].table.name = "stock".to_owned();
+    assert_eq!(behind(5_000, &[scan, look_elsewhere]), "lockContention", "a small table is not among the busiest");
 }
 
 #[test]
