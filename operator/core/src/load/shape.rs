@@ -88,6 +88,12 @@ impl Shape {
         !["where", "limit", "join", "..."].iter().any(|word| self.has(word))
     }
 
+    /// Whether it may return far fewer rows than a sequential scan reads for it.
+    pub(super) fn condenses_rows(&self) -> bool {
+        let signs = ["where", "group by", "distinct", "count(", "sum(", "avg(", "min(", "max("];
+        signs.iter().any(|words| self.has(words))
+    }
+
     pub(super) fn deletes_from(&self, name: &str) -> bool {
         self.has("delete") && self.find(name).iter().any(|(at, _)| self.at(self.begin(*at).checked_sub(1)) == "from")
     }

@@ -24,6 +24,8 @@ const MANY_FETCHED_ROWS: u64 = 5_000;
 /// So many calls for one list or one transaction could be a single statement.
 const CALLS_IN_A_LOOP: u64 = 20;
 const LEAST_CALLS_PER_SECOND: u64 = 100;
+/// A sequential scan that reads more rows than this usually counts or searches them, and does not send them to its client.
+const SCANNED_LIST_ROWS: u64 = 1_000;
 
 /// The time in which the statement has worked, and has not waited for others.
 pub(super) fn work_of(share: &Share) -> u64 {
@@ -153,6 +155,16 @@ impl<'a> Statement<'a> {
         })
     }
 
+    /// The rows of this table that clients can have received. Other rows could match the calls of a loop only by chance.
+    fn count_listed_rows(&self, table: &TableFigures) -> u64 {
+        let summary = &self.record.summary;
+        let seen =
+            summary.statements.iter().chain(&summary.just_ended).filter(|it| it.database == table.table.database);
+        let is_condensed = seen.map(|it| Shape::new(&it.name)).any(|it| it.reaches(table) && it.condenses_rows());
+        let are_scans_lists = !is_condensed && table.rows_read <= SCANNED_LIST_ROWS * table.scans;
+        if are_scans_lists { table.rows_returned() } else { table.rows_fetched }
+    }
+
     /// Many clients that each ask for one row are healthy. A loop shows in the counters: the statement runs once for each row that a
     /// much rarer one has read, or many times in each transaction.
     pub(super) fn find_small_calls(&self, is_crowd: bool) -> Option<Cause<'a>> {
@@ -161,7 +173,7 @@ impl<'a> Statement<'a> {
         let (calls, shape) = (count_calls(table), &self.shape);
         let asks_for_one = shape.names(table) && shape.has("= ?") && !shape.joins() && !shape.has("in (");
         let is_list = |list: &TableFigures| {
-            let has_as_many_rows = (calls * 7..=calls * 13).contains(&(list.rows_returned() * 10));
+            let has_as_many_rows = (calls * 7..=calls * 13).contains(&(self.count_listed_rows(list) * 10));
             list.table.database == table.table.database
                 && has_as_many_rows
                 && count_calls(list) * CALLS_IN_A_LOOP <= calls

@@ -5,6 +5,7 @@ use crate::load::{
     Backend,
     WaitKind::{Advisory, Client, Cpu, Disk, Lock, Replica},
     bottleneck::find_bottleneck,
+    counters::Counters,
     holders::HolderKind,
     tables::TableName,
 };
@@ -117,6 +118,29 @@ fn the_waits_behind_a_holder_count_for_its_cause_however_short_its_statement_is(
     }
     let look_elsewhere: fn(&mut Summary) = |it| it.tables[0].table.name = "stock".to_owned();
     assert_eq!(behind(5_000, &[scan, look_elsewhere]), "lockContention", "a small table is not among the busiest");
+}
+
+#[test]
+fn rows_that_a_scan_may_only_have_counted_or_dropped_are_no_list_for_a_loop() {
+    let beside = |rows_read, rows_fetched, calls, others: &[&str]| {
+        let table = |name: &str| TableName { name: name.to_owned(), ..TableName::default() };
+        let mut record = with(&[], &[]);
+        let statements = ["SELECT FROM authors WHERE id = ?"; 3].into_iter().chain(others.iter().copied());
+        let sessions = Vec::from_iter(statements.map(|it| Backend { statement: it.to_owned(), ..Backend::default() }));
+        record.summary.just_ended = Summary::of_sessions(&sessions, 60_000).statements;
+        record.summary.counters = Some(Counters { transactions: 300_000, ..Counters::default() });
+        record.summary.tables = vec![
+            TableFigures { table: table("authors"), lookups: 300_000, ..TableFigures::default() },
+            TableFigures { table: table("posts"), rows_read, rows_fetched, scans: calls, ..TableFigures::default() },
+        ];
+        name(&record)
+    };
+    assert_eq!(beside(0, 300_000, 60, &[]), "smallCalls", "an index has fetched the list");
+    assert_eq!(beside(300_000, 0, 1_000, &[]), "smallCalls", "the list is a small table");
+    assert_eq!(beside(300_000, 0, 1_000, &["SELECT * FROM posts LIMIT ?"]), "smallCalls");
+    assert_eq!(beside(300_000, 0, 60, &[]), "none", "each scan reads thousands of rows");
+    assert_eq!(beside(300_000, 0, 1_000, &["SELECT * FROM posts WHERE id = ?"]), "none");
+    assert_eq!(beside(300_000, 0, 1_000, &["SELECT count(*) FROM posts"]), "none");
 }
 
 #[test]
