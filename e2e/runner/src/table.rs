@@ -174,7 +174,7 @@ fn on_kubernetes() -> Vec<Part> {
         e2e("e2e-alone", &[Release], 60, LOCAL, &alone).needs(ALL_IMAGES).together(1),
         e2e("e2e-embedded", &[Release], 6, EMBEDDED, embedded).needs("stores"),
         e2e("gitops", &[Release], 15, LOCAL, "test(/^gitops::/)").needs("load-pooler").with("argocd.sh"),
-        e2e("cloudnative-pg", &[Release], 8, LOCAL, "test(/^alone::cloudnative_pg::/)").with("cloudnative-pg.sh"),
+        e2e("cloudnative-pg", &[Release], 8, LOCAL, "test(/^alone::cloudnative_pg::/)").with("cloudnative-pg.sh").on(Own),
         e2e("e2e-15", &[Release], 15, LOCAL, &each_version).variable(VERSION, "15").needs("load-pooler"),
         e2e("e2e-16", &[Release], 5, LOCAL, main).variable(VERSION, "16"),
         e2e("e2e-18", &[Release], 15, LOCAL, &each_version).variable(VERSION, "18").needs("load-pooler"),
