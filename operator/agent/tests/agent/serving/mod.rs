@@ -97,6 +97,9 @@ async fn write_to_plain_server(cluster: &Cluster) -> Result<(), String> {
     fs::write(root.join("plain/pg_hba.conf"), "host all all all scram-sha-256\n").unwrap();
     let pg_ctl = Binaries::observe().unwrap().program("pg_ctl");
     run_shell(root, &format!("{} -D plain -l plain.log start || ! cat plain.log", pg_ctl.display()));
+    // With `hot_standby = off`, pg_ctl returns as soon as the recovery from the crash has begun.
+    let is_ready = || fs::read_to_string(root.join("plain/postmaster.pid")).unwrap().trim_end().ends_with("ready");
+    wait_until("the plain server has ended its recovery", async || is_ready()).await;
     let written = write_as_app(port).await;
     run_shell(root, &format!("{} -D plain -m immediate stop; rm -rf plain", pg_ctl.display()));
     written
