@@ -88,7 +88,7 @@ impl Shape {
         !["where", "limit", "join", "..."].iter().any(|word| self.has(word))
     }
 
-    /// Whether it may return far fewer rows than a sequential scan reads for it.
+    /// Whether the statement may return far fewer rows than a sequential scan reads for it.
     pub(super) fn condenses_rows(&self) -> bool {
         let signs = ["where", "group by", "distinct", "count(", "sum(", "avg(", "min(", "max("];
         signs.iter().any(|words| self.has(words))

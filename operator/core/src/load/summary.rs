@@ -235,6 +235,11 @@ impl Summary {
         if self.tables.is_empty() { &self.scans } else { &self.tables }
     }
 
+    /// The statements of this database that a sample has met while they ran, or right afterwards.
+    pub fn list_seen_statements(&self, database: &str) -> impl Iterator<Item = &Share> {
+        self.statements.iter().chain(&self.just_ended).filter(move |share| share.database == database)
+    }
+
     /// The replicas that commits have waited for most.
     #[must_use]
     pub fn list_awaited(&self) -> Vec<&str> {

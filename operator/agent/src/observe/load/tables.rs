@@ -133,7 +133,7 @@ async fn observe(
 
 fn list_words(summary: &Summary, database: &str) -> Vec<String> {
     let mut words = BTreeSet::new();
-    for share in summary.statements.iter().chain(&summary.just_ended).filter(|share| share.database == database) {
+    for share in summary.list_seen_statements(database) {
         words.extend(Shape::new(&share.name).words().map(str::to_owned));
     }
     words.into_iter().collect()

@@ -205,7 +205,8 @@ impl<'a> Court<'a> {
     fn measure_unexamined_roots(&self) -> u64 {
         let is_examined = |share: &Share| list_tables_of(self.summary, share).iter().any(|table| table.work() > 0);
         let holders = self.summary.statements.iter().filter(|share| share.blocking_ms > 0 && !is_examined(share));
-        // A short statement may have no table, or one that is never among the busiest. So it waits only for the first look.
+        // A short statement may have no table, or a table that is never among the busiest. So such a statement counts as unexamined
+        // only until a look has found any busy table.
         let has_look = self.summary.list_tables().iter().any(|table| table.work() > 0);
         let open_work = |share: &Share| if has_look { work_of(share).min(share.long_ms) } else { work_of(share) };
         holders.map(|share| share.blocking_ms.saturating_mul(open_work(share)) / share.load.total().max(1)).sum()

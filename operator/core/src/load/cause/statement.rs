@@ -157,9 +157,7 @@ impl<'a> Statement<'a> {
 
     /// The rows of this table that clients can have received. Other rows could match the calls of a loop only by chance.
     fn count_listed_rows(&self, table: &TableFigures) -> u64 {
-        let summary = &self.record.summary;
-        let seen =
-            summary.statements.iter().chain(&summary.just_ended).filter(|it| it.database == table.table.database);
+        let seen = self.record.summary.list_seen_statements(&table.table.database);
         let is_condensed = seen.map(|it| Shape::new(&it.name)).any(|it| it.reaches(table) && it.condenses_rows());
         let are_scans_lists = !is_condensed && table.rows_read <= SCANNED_LIST_ROWS * table.scans;
         if are_scans_lists { table.rows_returned() } else { table.rows_fetched }
