@@ -171,9 +171,7 @@ async fn follow_spec(
         limits,
         now,
     };
-    let mut outcome = round.run(watched, memory).await?;
-    outcome.status.migration = context.migrations.status(cluster);
-    Ok(outcome)
+    round.run(watched, memory).await
 }
 
 /// Ends a round in which there is nothing to work on.

@@ -109,7 +109,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         restore,
         earlier_restore,
         upgrade: restore::build_upgrade(&input),
-        migration: published.migration.clone(),
+        migration: input.migration.cloned(),
         scripts: scripts::build_scripts(&input),
         requests: requests(&input),
         election: failovers::build_election(&input, is_blocked),

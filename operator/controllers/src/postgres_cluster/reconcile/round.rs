@@ -126,6 +126,7 @@ impl Round<'_> {
         memory.availability.observe(cluster.instances, &observed, now);
         let (roles, scripts) = (context.roles.verdict(&cluster.uid), context.scripts.verdict(&cluster.uid));
         let mirror = context.mirrors.status(&cluster.uid, Some(&cluster.status));
+        let migration = context.migrations.status(self.object);
         let source = context.sources.recall(&cluster.uid).findings;
         let input = StatusInput {
             cluster,
@@ -136,6 +137,7 @@ impl Round<'_> {
             roles: roles.as_ref(),
             scripts: scripts.as_ref(),
             mirror: mirror.as_ref(),
+            migration: migration.as_ref(),
             source: &source,
             earlier_database: self.object.annotations().get(keys::EARLIER_DATABASE).map(|value| value.trim()),
             memory: &memory.decide,

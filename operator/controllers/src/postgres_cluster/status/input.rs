@@ -13,8 +13,8 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::PRIMARY_AVAILABLE,
         postgres_cluster::{
-            MemberPhase, MemberStatus, MirrorStatus, RequestStatus, RolloutStatus, StandbyPhase, UpgradePhase,
-            UpgradeStatus,
+            MemberPhase, MemberStatus, MigrationStatus, MirrorStatus, RequestStatus, RolloutStatus, StandbyPhase,
+            UpgradePhase, UpgradeStatus,
         },
         shared::Condition,
     },
@@ -56,6 +56,8 @@ pub struct StatusInput<'a> {
     pub scripts: Option<&'a ScriptsVerdict>,
     /// How `spec.backup.mirror` stands; none without one.
     pub mirror: Option<&'a MirrorStatus>,
+    /// How the migration stands now. The published status can be a round behind.
+    pub migration: Option<&'a MigrationStatus>,
     /// What is known of the server of `connectionSecretRef`.
     pub source: &'a SourceFindings,
     /// The annotation `pgherd.dev/earlier-database`.

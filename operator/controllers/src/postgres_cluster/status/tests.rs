@@ -110,6 +110,7 @@ impl Round {
             roles: self.roles.as_ref(),
             scripts: self.scripts.as_ref(),
             mirror: None,
+            migration: self.cluster.status.migration.as_ref(),
             source: &self.source,
             earlier_database: None,
             secrets: &self.secrets,

@@ -17,7 +17,7 @@ pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
     let (cluster, plan) = (input.cluster, input.plan);
     let upgrade =
         plan.changes.upgrade.as_ref().or(cluster.status.upgrade.as_ref()).filter(|_| cluster.upgrade.is_some());
-    let migration = cluster.status.migration.as_ref().filter(|_| cluster.migration.is_some());
+    let migration = input.migration.filter(|_| cluster.migration.is_some());
     let restore = plan.changes.restore.as_ref();
     let ended = [
         restore.filter(|it| it.phase == RestorePhase::Refused).map(|it| (Reason::RestoreRefused, &it.message)),

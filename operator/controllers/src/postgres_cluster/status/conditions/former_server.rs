@@ -11,7 +11,7 @@ use crate::{condition::Status, postgres_cluster::status::standby::find_former_se
 
 /// Only there while the spec names the other server.
 pub(super) fn former_server_writes(input: &StatusInput<'_>) -> Option<Draft> {
-    let migration = input.cluster.status.migration.as_ref().filter(|_| input.cluster.migration.is_some());
+    let migration = input.migration.filter(|_| input.cluster.migration.is_some());
     let message =
         migration.and_then(|it| it.former_server_writes.clone()).or_else(|| describe_streamed_source(input))?;
     Some(Draft::new(SOLE_WRITER, Status::False, Reason::FormerServerWrites, message))

@@ -60,7 +60,7 @@ pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
 }
 
 fn name_following(input: &StatusInput<'_>) -> Option<Reason> {
-    match input.cluster.status.migration.as_ref()?.phase {
+    match input.migration?.phase {
         MigrationPhase::Copying => Some(Reason::Copying),
         MigrationPhase::Following => Some(Reason::Following),
         _ => None,

@@ -2,6 +2,8 @@
 
 mod indexes;
 
+use pgherd_crds::v1alpha1::postgres_cluster::MigrationStatus;
+
 use super::*;
 
 #[test]
@@ -19,6 +21,22 @@ fn a_migration_that_keeps_failing_fires_the_general_alert() {
     round.cluster.migration = Some(Default::default());
     round.cluster.status.migration.get_or_insert_default().failing = true;
     assert_eq!(round.next().list_needs(at(1).wall), ["MigrationFailing"]);
+}
+
+#[test]
+fn the_conditions_describe_the_migration_of_the_same_status() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
+    round.cluster.migration = Some(Default::default());
+    let build_first_status = |migration: MigrationStatus| {
+        let status = build_status(StatusInput { migration: Some(&migration), ..round.input(&round.observed) });
+        assert_eq!(status.migration, Some(migration));
+        status
+    };
+    let in_phase = |phase: &str| MigrationStatus { phase: phase.into(), ..MigrationStatus::default() };
+    assert_eq!(build_first_status(in_phase("Refused")).attention.as_deref(), Some("MigrationRefused"));
+    assert_eq!(build_first_status(in_phase("Following")).condition("Ready").unwrap().reason, "Following");
+    let written = MigrationStatus { former_server_writes: Some("a table has changed".into()), ..in_phase("Leading") };
+    assert_eq!(build_first_status(written).attention.as_deref(), Some("FormerServerWrites"));
 }
 
 #[test]
