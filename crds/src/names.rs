@@ -32,8 +32,8 @@ pub mod keys {
     pub const REBUILD: &str = "pgherd.dev/rebuild";
     /// Annotation on a PostgresCluster: `accept` gives up the way back from a major upgrade. Removed likewise.
     pub const UPGRADE: &str = "pgherd.dev/upgrade";
-    /// Annotation on a PostgresCluster: lets a major upgrade or its rollback discard data. The status prints its value, which names one
-    /// loss on one occasion, so it may stay on the object.
+    /// Annotation on a PostgresCluster: the losses that the user accepts, separated by commas. The status prints each value, which names
+    /// one loss on one occasion, so it may stay on the object.
     pub const ACCEPT_LOSS: &str = "pgherd.dev/accept-loss";
     /// Annotation on a PostgresCluster: `dismiss` ends the report of an earlier database in the object store. It stays on the object.
     pub const EARLIER_DATABASE: &str = "pgherd.dev/earlier-database";

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kube::Client;
+use pgherd_core::backup::chain::warn_of_increment;
 use pgherd_crds::v1alpha1::{backup::BackupKind, postgres_cluster::UpgradePhase};
 use pgherd_e2e::{
     Result,
@@ -114,7 +115,9 @@ impl Trial {
                 apply(self.namespace(), &render_backup(SOURCE, "changes", ", incremental: {}")).await?;
                 let status = wait_backup(&self.source.client, self.namespace(), "changes", |_| ()).await?.status;
                 let kind = status.as_ref().and_then(|status| status.kind);
-                claim(kind == Some(BackupKind::Incremental), || format!("the backup is not incremental: {status:?}"))?;
+                let is_trusted = warn_of_increment(self.ask("SHOW server_version_num").await?.parse()?).is_none();
+                let expected = if is_trusted { BackupKind::Incremental } else { BackupKind::Full };
+                claim(kind == Some(expected), || format!("the backup has the wrong kind: {status:?}"))?;
             }
             Operation::StandbyPromotion => {
                 self.create_standby().await?;

@@ -275,7 +275,7 @@ fn other_store(name: &'static str, cost: u64, wrapper: &'static str) -> Part {
 
 /// Compares pgherd's readers with the headers of one version of PostgreSQL, and with the WAL that it writes.
 fn wal_of_version(name: &'static str, wrapper: &'static str) -> Part {
-    let filter = "binary(=streams) & test(/^(headers|crashes|noted_breaks)::/)";
+    let filter = "binary(=streams) & test(/^(headers|crashes|noted_breaks|incremental::compared)::/)";
     served(name, &[Release], 1, ALL_OF_BACKUPS, filter).with(wrapper)
 }
 

@@ -110,7 +110,7 @@ fn serve(mut stream: UnixStream, fixture: &Fixture) -> io::Result<()> {
             stream.write_all(&rows(&[SYSTEM_ID, "1", "0/2000028"]))?;
         } else if sql.contains("server_version_num") {
             let known = fixture.incrementals != Incrementals::Unknown;
-            stream.write_all(&rows(&[if known { "170012" } else { "150013" }]))?;
+            stream.write_all(&rows(&[if known { "170013" } else { "150013" }]))?;
         } else if sql.contains("wal_segment_size") {
             stream.write_all(&rows(&["1MB"]))?;
         } else if sql.starts_with("CREATE_REPLICATION_SLOT") || sql.starts_with("READ_REPLICATION_SLOT") {

@@ -1,6 +1,8 @@
 //! Incremental backups against a server that speaks the protocol of PostgreSQL 17: which kind a backup becomes and why, that a
-//! chain comes back or names what it lacks, and that retention never breaks one. What PostgreSQL and its pg_combinebackup make
-//! of it is for the end-to-end tests: here a script stands for the program.
+//! chain comes back or names what it lacks, and that retention never breaks one. Here a script stands for pg_combinebackup. The
+//! module `compared` uses the real programs.
+
+mod compared;
 
 use std::{
     collections::BTreeSet,
@@ -74,7 +76,7 @@ impl Fixture {
         let (sender, _receiver) = watch::channel(BackupProgress::default());
         let sockets = self.server.sockets.display().to_string();
         let mut options = BackupOptions::new(connect(sockets, self.server.port), self.location.clone());
-        options.incremental = Some(IncrementalOptions { parent, max_chain: 3, damaged: Vec::new() });
+        options.incremental = Some(IncrementalOptions::new(parent, 3));
         run_backup(options, sender, CancellationToken::new()).await.unwrap()
     }
 

@@ -13,8 +13,11 @@ use std::{
 
 use jiff::Timestamp;
 use pgherd::commands::prune::prune;
-use pgherd_backup::catalog::find_systems;
-use pgherd_core::backup::record::{ClusterLocation, EncryptionConfig};
+use pgherd_backup::catalog::{find_systems, list_backups};
+use pgherd_core::backup::{
+    chain::name_consent,
+    record::{ClusterLocation, EncryptionConfig},
+};
 use serde_json::json;
 
 use crate::{
@@ -49,6 +52,22 @@ async fn on_request_what_released_versions_stored_restores_to_the_expected_sums(
             drop(server);
             fs::remove_dir_all(data).unwrap();
         }
+        compare_incremental_backups(&mut site).await;
+    }
+}
+
+/// Each incremental backup opens with the user's consent, and without it by its full backup and the WAL.
+async fn compare_incremental_backups(site: &mut Site) {
+    let named = ClusterLocation { cluster: "old".to_owned(), system_id: String::new(), ..site.location.clone() };
+    site.location = find_systems(&site.store, &named).await.unwrap().remove(0);
+    for backup in list_backups(&site.store, &site.location).await.unwrap().iter().filter(|it| it.parent.is_some()) {
+        let (consent, mut sums) = (name_consent(&backup.id), Vec::new());
+        for flags in [&["--target-immediate"][..], &["--target-immediate", "--accept-loss", &consent]] {
+            let data = site.restore("data", &backup.id, flags).unwrap();
+            sums.push(start_and_sum(site, "data").await.1);
+            fs::remove_dir_all(data).unwrap();
+        }
+        assert_eq!(sums[0], sums[1], "{}", backup.id);
     }
 }
 

@@ -8,6 +8,7 @@ use std::{
 };
 
 use jiff::Timestamp;
+use pgherd_core::backup::chain::warn_of_increment;
 use pgherd_crds::v1alpha1::postgres_cluster::MirrorStatus;
 use pgherd_e2e::{
     Result,
@@ -211,7 +212,10 @@ async fn a_mirror_that_is_added_later_follows_incremental_backups_a_restore_in_p
             .await?;
         wait_complaint(&cluster, "MirrorCurrent", "credentialsSecretRef").await?;
         let incremental = take_incremental(client, namespace, "second").await?;
-        claim(incremental.parent.is_some(), || format!("the backup is not incremental: {incremental:?}"))?;
+        let is_trusted = incremental.server_version.and_then(warn_of_increment).is_none();
+        claim(incremental.parent.is_some() == is_trusted, || {
+            format!("the backup has the wrong kind: {incremental:?}")
+        })?;
         psql(namespace, "c-0", "app", "CREATE TABLE earlier ()").await?;
         let between = psql(namespace, "c-0", "app", NOW).await?;
         psql(namespace, "c-0", "app", "CREATE TABLE later ()").await?;

@@ -46,6 +46,7 @@ async fn check(agent: &Agent, question: &RestoreQuestion) -> Result<RestoreAnswe
         is_beside_tablespaces: has_tablespaces(&agent.layout).map_err(|error| describe_chain(&error))?,
         room: room.map(|room| room.free),
         search: agent.archive.search.clone(),
+        accepted_losses: agent.config().accepted_losses.clone(),
         ..RecoveryQuestion::new(question.target.clone(), Timestamp::now())
     };
     let proven = match (prove_recovery(&store, &location, &asked).await, room) {

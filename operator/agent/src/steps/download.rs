@@ -105,7 +105,8 @@ pub(super) fn build_restore_settings(agent: &Agent) -> Result<RestoreSettings, P
     if agent.server.role().is_some() {
         allowance.memory = allowance.memory.map(|memory| memory / PART_BESIDE_SERVER);
     }
-    Ok(RestoreSettings { combine, allowance, ..RestoreSettings::default() })
+    let accepted_losses = agent.config().accepted_losses.clone();
+    Ok(RestoreSettings { combine, allowance, accepted_losses, ..RestoreSettings::default() })
 }
 
 /// Shows a copy's progress for as long as the sender lives.

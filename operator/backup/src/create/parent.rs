@@ -31,6 +31,16 @@ pub struct IncrementalOptions {
     pub max_chain: u32,
     /// Ids of backups that were found unusable: nothing is built on them.
     pub damaged: Vec<String>,
+    /// Makes one also with a release whose incremental backups are not trusted. It is for tests of that release, and has no flag.
+    pub trusts_any_release: bool,
+}
+
+impl IncrementalOptions {
+    /// No backup is known to be unusable.
+    #[must_use]
+    pub fn new(parent: ParentChoice, max_chain: u32) -> Self {
+        Self { parent, max_chain, damaged: Vec::new(), trusts_any_release: false }
+    }
 }
 
 /// What kind of backup it became.
@@ -78,6 +88,7 @@ pub(super) async fn find_parent(
         timeline: identity.timeline,
         max_chain: options.max_chain,
         has_identity: keys.has_identity(),
+        trusts_any_release: options.trusts_any_release,
     };
     let (record, chain_length) = match decide_backup_kind(&question) {
         KindDecision::Full(reason) => return Err(reason),

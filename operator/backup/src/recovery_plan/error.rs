@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use pgherd_core::{
-    backup::chain::ChainError,
+    backup::chain::{ChainError, UntrustedChain},
     postgres::{
         lsn::Lsn,
         timeline::{ParseHistoryError, TimelineId},
@@ -111,6 +111,9 @@ pub enum ProofError {
     /// The backup needs others, which are not as it needs them.
     #[error(transparent)]
     Chain(#[from] ChainError),
+    /// Only such a chain leads to the target.
+    #[error(transparent)]
+    Untrusted(#[from] UntrustedChain),
     #[error("the backup {id} lacks its object {name}")]
     Incomplete { id: String, name: String },
     #[error("the backup {0} is being deleted")]

@@ -15,6 +15,7 @@ mod left;
 mod outcome;
 mod outline;
 mod prepare;
+mod proof;
 mod reach;
 mod route;
 mod search;
@@ -30,10 +31,7 @@ use futures::future::join3;
 use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{RecoveryTarget, WalJudge},
-    backup::{
-        chain::warn_of_chain,
-        record::{BackupLocation, BackupRecord, ClusterLocation},
-    },
+    backup::record::{BackupLocation, BackupRecord, ClusterLocation},
     postgres::{
         lsn::Lsn,
         timeline::{TimelineHistory, TimelineId},
@@ -41,9 +39,9 @@ use pgherd_core::{
 };
 
 use self::{
-    choice::{choose, estimate_room, refuse_tablespaces, validate_readable, validate_room},
+    choice::{choose, refuse_tablespaces},
     prepare::Additions,
-    stop::{Archive, Stop},
+    proof::Proof,
     target::Target,
 };
 pub(crate) use self::{download::read_ahead, holdings::Holdings, route::Route};
@@ -95,6 +93,8 @@ pub struct RecoveryQuestion {
     pub room: Option<u64>,
     /// A recovery that seems to need more than `room` is not refused. The estimate is generous, and an attempt gives nothing up.
     pub may_lack_room: bool,
+    /// The user's consents. Without one, a chain that is not trusted gives way to its full backup, or is refused.
+    pub accepted_losses: Vec<String>,
     pub now: Timestamp,
     /// Is told how far the search in the WAL has come.
     pub search: SearchLog,
@@ -117,6 +117,7 @@ impl RecoveryQuestion {
             is_beside_tablespaces: false,
             room: None,
             may_lack_room: false,
+            accepted_losses: Vec::new(),
             now,
             search,
         }
@@ -186,74 +187,13 @@ pub async fn prove_recovery(
     if let (Target::Time(time), None) = (&target, question.timeline) {
         history = branches::find_live(store, location, &inventory, history, *time).await?;
     }
-    let backup = decide_backup(&inventory, question, &target, &history)?;
-    let backup = fit_room(&inventory, question, &target, &history, &backup)?.clone();
-    let chain = inventory.prove_backup(&backup)?;
-    if !question.tablespaces {
-        chain.iter().try_for_each(|member| refuse_tablespaces(member))?;
-    }
-    validate_readable(store, location, &chain).await?;
-    let followed = history.timeline;
-    let written = question.present.filter(|present| present.timeline == followed).map(|present| present.written);
-    let reach = inventory.route_along(history.clone()).reach(&backup, written);
-    let archive = Archive { store, location, backup: &backup, reach: &reach, log: &question.search };
+    let chosen = decide_backup(&inventory, question, &target, &history)?;
     let breaks = breaks.unwrap_or_else(|error| {
         tracing::warn!(%error, "failed to read the notes about breaks in the WAL");
         Vec::new()
     });
-    let (stop, unproven) = Box::pin(prove_stop(&archive, question, &target, &breaks)).await?;
-    let ends_with_backup = matches!(stop, Stop::EndOfBackup);
-    let history = if ends_with_backup { end_history_at(backup.timeline, backup.stop_lsn) } else { history };
-    let (target, last, last_commit) = match stop {
-        Stop::Behind(at, time) => (RecoveryTarget::Lsn(at), at, time),
-        Stop::EndOfArchive => (RecoveryTarget::Latest, Lsn(reach.end.0.saturating_sub(1)), None),
-        Stop::EndOfBackup => (RecoveryTarget::Latest, Lsn(backup.stop_lsn.0.saturating_sub(1)), None),
-    };
-    if question.is_beside_tablespaces && !ends_with_backup {
-        archive.refuse_new_tablespace(last).await?;
-    }
-    let timeline = history.timeline_at(last).max(backup.timeline);
-    Ok(ProvenRecovery {
-        location: BackupLocation { cluster: location.clone(), backup_id: backup.id.clone() },
-        warning: warn_of_chain(&chain),
-        additions: Additions {
-            segment: reach.find_borrowed(timeline).filter(|_| !ends_with_backup),
-            history: inventory.histories.content(timeline).map(<[u8]>::to_vec),
-            newest: inventory.timelines().last().copied().unwrap_or(timeline),
-        },
-        backup,
-        history,
-        followed,
-        timeline,
-        target: unproven.unwrap_or(target),
-        end: last,
-        planned: PlannedEnd { reach, stop },
-        ends_with_backup,
-        last_commit,
-    })
-}
-
-/// Also returns the user's own target, if PostgreSQL must find it by itself.
-async fn prove_stop(
-    archive: &Archive<'_>,
-    question: &RecoveryQuestion,
-    target: &Target,
-    noted: &[WalBreak],
-) -> Result<(Stop, Option<RecoveryTarget>), ProofError> {
-    let (stop, unproven) = match (archive.find_stop(target).await, question.judge) {
-        (Err(objection), WalJudge::Postgres) if objection.rests_on_reader() => {
-            tracing::warn!(%objection, "pgherd would refuse this recovery, but was asked to let PostgreSQL try");
-            (archive.estimate_stop(target).await?, Some(target.render()))
-        }
-        (stop, _) => (stop?, None),
-    };
-    if let Some(suspected) = &question.suspected {
-        archive.refuse_repetition(suspected.lsn, stop).await?;
-    }
-    if question.judge == WalJudge::PgherdFirst {
-        archive.refuse_breaks(noted, stop).await?;
-    }
-    Ok((stop, unproven))
+    let proof = Proof { store, location, question, inventory: &inventory, target, history, chosen: &chosen, breaks };
+    Box::pin(proof.prove()).await
 }
 
 /// The history that is named, or else the present or the newest one.
@@ -304,30 +244,6 @@ fn decide_backup(
     };
     let whole = backups.iter().rfind(leads_past).filter(|_| *target != Target::EndOfBackup);
     Ok(whole.unwrap_or(newest).clone())
-}
-
-/// The backup itself, or its full backup if the WAL leads to the same data and the chain is unsound or lacks the room to be put together.
-fn fit_room<'a>(
-    inventory: &'a Inventory,
-    question: &RecoveryQuestion,
-    target: &Target,
-    history: &TimelineHistory,
-    backup: &'a BackupRecord,
-) -> Result<&'a BackupRecord, ProofError> {
-    let chain = inventory.prove_backup(backup)?;
-    let whole = estimate_room(&chain, chain.len() > 1);
-    let leads_past = |full: &&BackupRecord| {
-        let reach = inventory.reach(full, history.timeline);
-        *target != Target::EndOfBackup && reach.is_ok_and(|reach| reach.end >= backup.stop_lsn)
-    };
-    let is_unfit = validate_room(whole, question.room).is_err() || warn_of_chain(&chain).is_some();
-    let (chosen, needed) = match chain.first().copied().filter(|_| is_unfit).filter(leads_past) {
-        // The replay adds to the full backup what the incremental ones would have added.
-        Some(full) => (full, estimate_room(&chain, false)),
-        None => (backup, whole),
-    };
-    validate_room(needed, question.room.filter(|_| !question.may_lack_room))?;
-    Ok(chosen)
 }
 
 /// Proves a recovery of another cluster's data, whose system id and backup may be left open. `from` names the backup.

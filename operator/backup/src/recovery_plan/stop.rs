@@ -120,6 +120,24 @@ impl Archive<'_> {
         }
     }
 
+    /// Where the record begins with which the backup ends. It may begin in the segment before.
+    pub(super) async fn find_last_record_of_backup(&self) -> Result<Lsn, ProofError> {
+        let (end, mut reader, mut last) = (self.backup.stop_lsn, RecordReader::default(), None);
+        let from = Lsn(end.0.saturating_sub(self.backup.wal_segment_bytes)).max(self.reach.start);
+        let pieces = self.reach.numbers(from).map(|number| self.reach.piece(number));
+        for piece in pieces.take_while(|piece| piece.span.start < end) {
+            let segment = match read_piece(self.store, self.location, &piece).await {
+                Err(ProofError::Wal(error)) if error.is_damage() => Vec::new(),
+                segment => segment?,
+            };
+            last = None;
+            reader.read(&segment, piece.span.start, |record| {
+                last = last.max((record.begin < end).then_some(record.begin))
+            });
+        }
+        last.ok_or(ProofError::NoRecord { target: end, timeline: self.backup.timeline, reachable: None })
+    }
+
     fn wal(&self) -> ArchivedWal<'_> {
         ArchivedWal::new(self.store, self.location, self.reach)
     }

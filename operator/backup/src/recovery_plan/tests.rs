@@ -89,7 +89,7 @@ async fn a_chain_that_is_unsound_or_lacks_the_double_room_gives_way_to_its_full_
     let place = Place::new().await;
     let sized = |tar_bytes, record| {
         let base = ArchiveRecord { name: "base".into(), tablespace_path: String::new(), segments: vec![], tar_bytes };
-        BackupRecord { tar_bytes, archives: vec![base], server_version: 170_012, ..record }
+        BackupRecord { tar_bytes, archives: vec![base], server_version: 170_013, ..record }
     };
     let full = sized(6 * GIB, place.back_up(1, 1).await);
     let parent = Some(ParentRecord { id: full.id.clone(), manifest_sha256: String::new() });
@@ -105,6 +105,7 @@ async fn a_chain_that_is_unsound_or_lacks_the_double_room_gives_way_to_its_full_
         match prove_recovery(&place.store, &place.location, &question).await {
             Ok(plan) => Ok(plan.backup.parent.map_or("full", |_| "chain")),
             Err(ProofError::NoRoom(needed)) => Err(needed / GIB),
+            Err(ProofError::Untrusted(_)) => Ok("refused"),
             Err(error) => panic!("{}", describe(&error)),
         }
     };
@@ -118,10 +119,15 @@ async fn a_chain_that_is_unsound_or_lacks_the_double_room_gives_way_to_its_full_
     assert_eq!(plan(7, |question, _| question.may_lack_room = true).await, Ok("full"));
 
     // The incremental backups of this release can bring deleted rows back.
-    let unsound = serde_json::to_vec(&BackupRecord { server_version: 170_011, ..newest.clone() }).unwrap();
+    let unsound = serde_json::to_vec(&BackupRecord { server_version: 170_012, ..newest.clone() }).unwrap();
     place.store.put(&place.key(&newest.id, "backup.json"), unsound.into()).await.unwrap();
     assert_eq!(plan(15, |_, _| ()).await, Ok("full"));
-    assert_eq!(plan(15, |question, _| question.target = RecoveryTarget::Immediate).await, Ok("chain"));
+    // These segments have no records, so the WAL does not lead to the end of the incremental backup.
+    assert_eq!(plan(15, |question, _| question.target = RecoveryTarget::Immediate).await, Ok("refused"));
+    assert_eq!(
+        plan(15, |question, id| question.accepted_losses = vec![format!("incremental-{id}")]).await,
+        Ok("chain")
+    );
 }
 
 #[tokio::test]

@@ -9,7 +9,7 @@
 use std::{collections::HashSet, fs, path::Path};
 
 use pgherd_core::backup::{
-    chain::{ChainError, validate_link, warn_of_chain},
+    chain::{ChainError, validate_link, validate_trust},
     record::{BackupLocation, BackupRecord},
 };
 use tokio::task::spawn_blocking;
@@ -80,9 +80,7 @@ pub(super) async fn restore_chain(restore: &Restore<'_>, members: &[BackupRecord
     if let Some(archive) = members.iter().flat_map(list_tablespaces).next() {
         return Err(RestoreError::Tablespaces(vec![render_tablespace(archive)]));
     }
-    if let Some(warning) = warn_of_chain(&members.iter().collect::<Vec<_>>()) {
-        tracing::warn!("{warning}; to be sure, restore from a full backup and the WAL behind it");
-    }
+    validate_trust(&members.iter().collect::<Vec<_>>(), &settings.accepted_losses)?;
     combine::validate_version(program, record.server_version / 10_000, writers.enter()).await?;
     let needed = prove_members(store, location, members).await?.saturating_add(SPARE_BYTES);
     let folders = members.iter().map(|member| locate_member(target, member)).collect::<Result<Vec<_>, _>>()?;

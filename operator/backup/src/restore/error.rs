@@ -2,7 +2,7 @@
 
 use std::{io, path::PathBuf};
 
-use pgherd_core::backup::chain::ChainError;
+use pgherd_core::backup::chain::{ChainError, UntrustedChain};
 use pgherd_encryption::keys::KeyError;
 
 use crate::{
@@ -75,6 +75,9 @@ pub enum RestoreError {
     /// What an incremental backup needs is not there, or does not fit.
     #[error("an incremental backup cannot be restored")]
     Chain(#[from] ChainError),
+    /// The restored data may be wrong.
+    #[error(transparent)]
+    Untrusted(#[from] UntrustedChain),
     /// An incremental backup, and nothing to combine it with.
     #[error("the backup {0} is an incremental one, and pg_combinebackup was not found")]
     NoCombine(String),

@@ -108,6 +108,8 @@ pub struct RestoreSettings {
     pub continues: bool,
     /// What the download may spend.
     pub allowance: Allowance,
+    /// The user's consents. A chain that is not trusted needs one.
+    pub accepted_losses: Vec<String>,
 }
 
 /// What a caller has to change in the restored files before PostgreSQL may start on them.

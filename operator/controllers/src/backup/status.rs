@@ -194,10 +194,14 @@ fn set_verified(status: &mut BackupStatus, summary: &VerifySummary, at: Timestam
     replace_conditions(status, [Draft::new(VERIFIED, true, Reason::Verified, message)], now);
 }
 
+/// Why a restore avoids this backup, if it is an incremental one of a release that is not trusted.
+pub(crate) fn find_distrust(status: &BackupStatus) -> Option<String> {
+    status.parent.as_ref().and(status.server_version).and_then(warn_of_increment)
+}
+
 /// Of a backup whose data is good; `message` is for one that is restorable.
 fn set_completed(status: &mut BackupStatus, message: &str, now: Timestamp) {
-    let warning = status.parent.as_ref().and(status.server_version).and_then(warn_of_increment);
-    let message = &warning.map_or_else(|| message.to_owned(), |warning| format!("{message}; {warning}"));
+    let message = &find_distrust(status).map_or_else(|| message.to_owned(), |warning| format!("{message}; {warning}"));
     match status.by_hand_reason.as_ref().map(|why| format!("restorable by hand only: {why}")) {
         None => set_conditions(status, [true, false, false, true], Reason::Completed, message, now),
         Some(message) => set_conditions(status, [false, false, true, true], Reason::RestorableByHand, &message, now),

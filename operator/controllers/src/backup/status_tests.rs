@@ -37,7 +37,7 @@ fn an_end_is_in_the_conditions_and_the_numbers() {
 
 #[test]
 fn an_incremental_backup_of_an_unsound_release_warns() {
-    for (parent, server_version, warns) in [(true, 170_011, true), (true, 170_012, false), (false, 170_011, false)] {
+    for (parent, server_version, warns) in [(true, 170_012, true), (true, 170_013, false), (false, 170_012, false)] {
         let made = BackupSummary { parent: parent.then(|| "p".to_owned()), server_version, ..summary() };
         let done = build_status(&BackupStatus::default(), &Report::Completed(&made), Some(1), now());
         assert_eq!(done.conditions[0].message.contains("can bring deleted rows back"), warns, "{done:?}");

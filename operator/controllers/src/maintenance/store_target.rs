@@ -24,7 +24,7 @@ use pgherd_crds::{
 
 use super::decide::Task;
 use crate::{
-    backup::status::is_good,
+    backup::status::{find_distrust, is_good},
     context::Context,
     job_api::prune::config::ScheduleConfig,
     lifecycle::permit,
@@ -177,9 +177,9 @@ impl StoreTarget {
         self.id_of(newest).map(str::to_owned)
     }
 
-    /// The newest restorable backup of the cluster, once it is known whether the archive has its WAL.
+    /// The newest backup of the cluster that a restore would use, once it is known whether the archive has its WAL.
     pub(super) fn newest_to_verify(&self) -> Option<&Backup> {
-        self.newest_known(is_restorable)
+        self.newest_known(|backup| is_restorable(backup) && backup.status.as_ref().and_then(find_distrust).is_none())
     }
 
     /// The newest one that was found not to come back, although its objects are there.

@@ -253,6 +253,9 @@ pub struct InstanceConfig {
     /// The annotation by which a user dismisses lost commits; see [`crate::backup::lost::find_dismissed`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dismissal: Option<String>,
+    /// The values of the annotation `pgherd.dev/accept-loss`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accepted_losses: Vec<String>,
     /// Set until a standby cluster has been promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyConfig>,
@@ -344,6 +347,7 @@ impl InstanceConfig {
             wants_summaries: false,
             origin: None,
             dismissal: None,
+            accepted_losses: Vec::new(),
             standby: None,
             former_token: None,
             initdb: InitdbOptions::default(),

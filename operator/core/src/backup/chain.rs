@@ -7,8 +7,9 @@ use crate::{backup::record::BackupRecord, postgres::timeline::TimelineId};
 pub const FIRST_MAJOR: u32 = 17;
 /// Backups of a chain at most, where nothing else is said: a full one and six incremental ones.
 pub const DEFAULT_MAX_CHAIN: u32 = 7;
-/// The first releases whose WAL summaries have every change of the visibility map. See "Migration" in their release notes.
-const FIRST_SOUND: [u32; 2] = [170_012, 180_007];
+/// The first releases without a known fault in incremental backups. Earlier ones miss changes of the visibility map, or restore old
+/// blocks into a table that was truncated and has grown again. The test `incremental::compared` checks the releases that it can get.
+const FIRST_SOUND: [u32; 3] = [170_013, 180_008, 190_001];
 
 /// What is wrong with the incremental backups of this `server_version_num`, if anything.
 #[must_use]
@@ -24,6 +25,39 @@ pub fn warn_of_increment(server_version: u32) -> Option<String> {
 #[must_use]
 pub fn warn_of_chain(chain: &[&BackupRecord]) -> Option<String> {
     chain.iter().find_map(|member| warn_of_increment(member.server_version)).filter(|_| chain.len() > 1)
+}
+
+/// A restore needs a chain that may bring deleted rows back, and the user has not accepted that.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the backup {id} is not trusted, because {warning}. Restore a full backup, or accept the risk with the cluster's annotation \
+     pgherd.dev/accept-loss={consent}, or with --accept-loss {consent} for pgherd restore",
+    consent = name_consent(id)
+)]
+pub struct UntrustedChain {
+    /// The last backup of the chain.
+    pub id: String,
+    /// What is wrong with its release.
+    pub warning: String,
+}
+
+/// The value of `pgherd.dev/accept-loss` that permits the restore of this incremental backup.
+#[must_use]
+pub fn name_consent(id: &str) -> String {
+    format!("incremental-{id}")
+}
+
+/// Checks that this chain may be restored.
+///
+/// # Errors
+/// [`UntrustedChain`].
+pub fn validate_trust(chain: &[&BackupRecord], accepted_losses: &[String]) -> Result<(), UntrustedChain> {
+    match warn_of_chain(chain).zip(chain.last()) {
+        Some((warning, last)) if !accepted_losses.contains(&name_consent(&last.id)) => {
+            Err(UntrustedChain { id: last.id.clone(), warning })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Why the backups that one needs cannot be named.
@@ -121,6 +155,8 @@ pub struct KindQuestion<'a> {
     pub max_chain: u32,
     /// An identity is configured: an encrypted parent's manifest can be read.
     pub has_identity: bool,
+    /// The release of PostgreSQL is no reason for a full backup.
+    pub trusts_any_release: bool,
 }
 
 /// The kind of the next backup.
@@ -151,7 +187,8 @@ fn find_parent<'a>(question: &KindQuestion<'a>) -> Result<(&'a BackupRecord, u32
     if major < FIRST_MAJOR {
         return Err(format!("PostgreSQL {major} has no incremental backups, {FIRST_MAJOR} is the first"));
     }
-    warn_of_increment(question.server_version).map_or(Ok(()), Err)?;
+    let distrust = |server_version| warn_of_increment(server_version).filter(|_| !question.trusts_any_release);
+    distrust(question.server_version).map_or(Ok(()), Err)?;
     let parent = match question.parent {
         ParentChoice::Newest => question.backups.iter().max_by_key(|backup| backup.order()),
         ParentChoice::Id(id) => question.backups.iter().find(|backup| backup.id == *id),
@@ -184,7 +221,7 @@ fn find_parent<'a>(question: &KindQuestion<'a>) -> Result<(&'a BackupRecord, u32
     if let Some(damaged) = chain.iter().find(|member| question.damaged.contains(&member.id)) {
         return Err(format!("the backup {} was found unusable", damaged.id));
     }
-    if let Some(warning) = chain.iter().find_map(|member| warn_of_increment(member.server_version)) {
+    if let Some(warning) = chain.iter().find_map(|member| distrust(member.server_version)) {
         return Err(format!("the chain of the backup {id} is not continued: {warning}"));
     }
     let length = u32::try_from(chain.len()).unwrap_or(u32::MAX).saturating_add(1);

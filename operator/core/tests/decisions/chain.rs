@@ -3,7 +3,8 @@
 use pgherd_core::{
     backup::{
         chain::{
-            ChainError, KindDecision, KindQuestion, ParentChoice, decide_backup_kind, resolve_chain, warn_of_chain,
+            ChainError, KindDecision, KindQuestion, ParentChoice, decide_backup_kind, resolve_chain, validate_trust,
+            warn_of_chain,
         },
         record::{ArchiveRecord, BackupRecord, EncryptionRecord, FULL_FORMAT, INCREMENTAL_FORMAT, ParentRecord},
     },
@@ -17,7 +18,7 @@ fn backup(number: u64, parent: Option<&BackupRecord>) -> BackupRecord {
         id: format!("b{number:02}"),
         cluster: "shop".into(),
         system_id: "7".into(),
-        server_version: 170_012,
+        server_version: 170_013,
         timeline: TimelineId(1),
         start_lsn: Lsn(number * 100),
         stop_lsn: Lsn(number * 100 + 10),
@@ -62,6 +63,7 @@ fn question<'a>(backups: &'a [BackupRecord], parent: &'a ParentChoice) -> KindQu
         timeline: TimelineId(1),
         max_chain: 4,
         has_identity: false,
+        trusts_any_release: false,
     }
 }
 
@@ -104,7 +106,7 @@ fn what_cannot_be_a_parent_makes_a_full_backup_that_says_why() {
     };
     assert!(ask(&|q| q.backups = &[]).contains("no earlier backup"));
     assert!(ask(&|q| q.timeline = TimelineId(2)).contains("timeline 1, the source of 2"));
-    assert!(ask(&|q| q.server_version = 180_007).contains("PostgreSQL 17, the source of 18"));
+    assert!(ask(&|q| q.server_version = 180_008).contains("PostgreSQL 17, the source of 18"));
     assert!(ask(&|q| q.server_version = 160_004).contains("16 has no incremental"));
     assert!(ask(&|q| q.system_id = "8").contains("another database system"));
     assert!(ask(&|q| q.max_chain = 1).contains("limit"));
@@ -128,13 +130,25 @@ fn releases_that_bring_deleted_rows_back_make_no_incremental_backup_and_no_paren
             KindDecision::Incremental { .. } => None,
         }
     };
-    assert!(why_full(170_012, 170_011).unwrap().ends_with("17.11 can bring deleted rows back (fixed in 17.12)"));
-    assert!(why_full(180_006, 180_006).unwrap().ends_with("(fixed in 18.7)"));
-    assert!(why_full(170_011, 170_012).unwrap().contains("b01 is not continued"));
-    assert_eq!([170_012, 180_007, 190_000].map(|version| why_full(version, version)), [None, None, None]);
+    assert!(why_full(170_013, 170_012).unwrap().ends_with("17.12 can bring deleted rows back (fixed in 17.13)"));
+    assert!(why_full(180_007, 180_007).unwrap().ends_with("(fixed in 18.8)"));
+    assert!(why_full(190_000, 190_000).unwrap().ends_with("(fixed in 19.1)"));
+    assert!(why_full(170_012, 170_013).unwrap().contains("b01 is not continued"));
+    assert_eq!([170_013, 180_008, 190_001].map(|version| why_full(version, version)), [None, None, None]);
     let full = BackupRecord { server_version: 170_011, ..backup(1, None) };
     assert_eq!(warn_of_chain(&[&full]), None);
     assert!(warn_of_chain(&[&full, &backup(2, Some(&full))]).unwrap().contains("17.11"));
+}
+
+#[test]
+fn an_untrusted_chain_needs_the_consent_that_names_its_last_backup() {
+    let full = BackupRecord { server_version: 170_012, ..backup(1, None) };
+    let second = backup(2, Some(&full));
+    let refusal = validate_trust(&[&full, &second], &["incremental-b03".to_owned()]).unwrap_err().to_string();
+    assert!(refusal.contains("17.12") && refusal.contains("pgherd.dev/accept-loss=incremental-b02,"), "{refusal}");
+    assert_eq!(validate_trust(&[&full, &second], &["incremental-b02".to_owned()]), Ok(()));
+    assert_eq!(validate_trust(&[&full], &[]), Ok(()));
+    assert_eq!(validate_trust(&chain(3).iter().collect::<Vec<_>>(), &[]), Ok(()));
 }
 
 #[test]

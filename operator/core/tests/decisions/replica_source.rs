@@ -134,7 +134,7 @@ fn on_a_small_database_some_wal_is_always_worth_it() {
 
 #[test]
 fn a_chain_that_can_bring_deleted_rows_back_makes_no_replica() {
-    for (server_version, expected) in [(170_011, "full"), (170_012, "changes")] {
+    for (server_version, expected) in [(170_012, "full"), (170_013, "changes")] {
         let full = BackupRecord { server_version, ..backup("full", 2, 110 * MIB, 111 * MIB) };
         let parent = Some(ParentRecord { id: full.id.clone(), manifest_sha256: String::new() });
         let changes = BackupRecord { server_version, parent, format: 2, ..backup("changes", 2, 120 * MIB, 121 * MIB) };

@@ -163,9 +163,8 @@ fn build_options(config: &BackupJobConfig, level: i32) -> BackupOptions {
     options.owner = Some(BackupOwner { id: config.backup_uid.clone(), attempt: config.attempt });
     options.made_by = config.made_by.clone();
     options.incremental = config.incremental.as_ref().map(|wanted| IncrementalOptions {
-        parent: ParentChoice::Newest,
-        max_chain: wanted.max_chain,
         damaged: wanted.damaged.clone(),
+        ..IncrementalOptions::new(ParentChoice::Newest, wanted.max_chain)
     });
     options.fit(observe_allowance(config.parallelism), Beside::Nobody);
     options

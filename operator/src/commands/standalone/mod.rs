@@ -129,6 +129,7 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
             places,
             combine: args.find_combine(record.server_version / 10_000),
             continues: true,
+            accepted_losses: args.accept_loss.clone(),
             allowance: observe_allowance(args.parallelism),
         };
         let (sender, _receiver) = watch::channel(RestoreProgress::default());

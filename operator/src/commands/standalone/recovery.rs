@@ -34,7 +34,8 @@ const NO_INHERITED_SETTINGS: &str = "recovery_target = ''\nrecovery_target_lsn =
 pub(super) fn ask(target: RecoveryTarget, args: &RestoreArgs) -> RecoveryQuestion {
     let question = RecoveryQuestion::new(target, jiff::Timestamp::now());
     let judge = WalJudge::of_option(args.let_postgres_try);
-    RecoveryQuestion { timeline: args.target_timeline.map(TimelineId), judge, tablespaces: true, ..question }
+    let (timeline, accepted_losses) = (args.target_timeline.map(TimelineId), args.accept_loss.clone());
+    RecoveryQuestion { timeline, judge, tablespaces: true, accepted_losses, ..question }
 }
 
 /// Makes the restored directory ready for its recovery, before it counts as complete.

@@ -57,7 +57,7 @@ pub async fn dump_by_restore(
     if let Err(error) = prune_dumps(store, location, &order.schedule, None).await {
         tracing::warn!(error = error_chain(&error), "failed to remove the remains of earlier dumps");
     }
-    let (_, (record, failure)) = restore_and_start(store, trial, cancel, async |server, backup, _| {
+    let (_, (record, failure)) = restore_and_start(store, trial, Vec::new(), cancel, async |server, backup, _| {
         let mut writer = DumpWriter::new(store, location, &order.schedule, backup, Timestamp::now())?;
         let failure = dump_files(trial, server, order, &mut writer).await?;
         Ok((writer.commit().await?, failure))

@@ -38,6 +38,7 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     backup::{
+        chain::name_consent,
         record::{BackupLocation, BackupRecord},
         windows::Beside,
     },
@@ -223,8 +224,10 @@ pub async fn verify_by_restore(
 
 async fn verify_held(store: &ObjectStore, trial: &Trial, cancel: CancellationToken) -> Result<Verified, VerifyError> {
     let began = Instant::now();
+    // The data of a test is thrown away, so a chain that is not trusted can do no harm here.
+    let accepted_losses = vec![name_consent(&trial.location.backup_id)];
     let (restored, (replayed, amcheck)) =
-        restore_and_start(store, trial, cancel.clone(), async |server, _, replayed| {
+        restore_and_start(store, trial, accepted_losses, cancel.clone(), async |server, _, replayed| {
             server.invalidate_unfitting_indexes().await?;
             let amcheck = server.check_relations().await?;
             check_statements(trial, server).await?;
@@ -249,6 +252,7 @@ async fn verify_held(store: &ObjectStore, trial: &Trial, cancel: CancellationTok
 async fn restore_and_start<T>(
     store: &ObjectStore,
     trial: &Trial,
+    accepted_losses: Vec<String>,
     cancel: CancellationToken,
     work: impl AsyncFnOnce(&mut ScratchServer, &BackupRecord, Lsn) -> Result<T, VerifyError>,
 ) -> Result<(RestoreOutcome, T), VerifyError> {
@@ -258,6 +262,7 @@ async fn restore_and_start<T>(
         places: TablespacePlaces::InPlace,
         combine,
         continues: false,
+        accepted_losses,
         allowance: observe_allowance(trial.parallelism),
     };
     let restored =

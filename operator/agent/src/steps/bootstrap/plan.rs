@@ -65,6 +65,7 @@ impl Recovery<'_> {
             timeline: Some(course.followed),
             judge: self.judge,
             suspected: self.agent.archive.early_ends.last(),
+            accepted_losses: self.agent.config().accepted_losses.clone(),
             ..RecoveryQuestion::new(course.stop, Timestamp::now())
         };
         match plan_recovery(store, &BackupLocation { backup_id, ..self.from.clone() }, question).await {
@@ -87,6 +88,7 @@ impl Recovery<'_> {
             may_lack_room: true,
             judge: self.judge,
             suspected: agent.archive.early_ends.last(),
+            accepted_losses: agent.config().accepted_losses.clone(),
             ..RecoveryQuestion::new(self.target.clone(), Timestamp::now())
         };
         if kind == RecoveryKind::Copy {

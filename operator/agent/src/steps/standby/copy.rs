@@ -77,7 +77,9 @@ pub(super) async fn plan(
     room: Option<u64>,
 ) -> Result<(ObjectStore, ProvenRecovery), StepError> {
     let store = connect_source(from).await?;
-    let question = RecoveryQuestion { room, ..RecoveryQuestion::new(RecoveryTarget::Latest, Timestamp::now()) };
+    let accepted_losses = agent.config().accepted_losses.clone();
+    let question =
+        RecoveryQuestion { room, accepted_losses, ..RecoveryQuestion::new(RecoveryTarget::Latest, Timestamp::now()) };
     let plan = Box::pin(plan_copy(agent, &store.with_short_timeouts(), from, question)).await?;
     Ok((store, plan))
 }

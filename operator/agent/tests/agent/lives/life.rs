@@ -223,11 +223,7 @@ impl<'a> Life<'a> {
     async fn back_up(&mut self, of_replica: bool, incremental: bool) {
         let mut options = backup_options(if of_replica { self.site.replica().await } else { &self.site.primary });
         options.level = 1;
-        options.incremental = incremental.then(|| IncrementalOptions {
-            parent: ParentChoice::Newest,
-            max_chain: MAX_CHAIN,
-            damaged: Vec::new(),
-        });
+        options.incremental = incremental.then(|| IncrementalOptions::new(ParentChoice::Newest, MAX_CHAIN));
         let made =
             run_backup(options, watch::Sender::new(BackupProgress::default()), CancellationToken::new()).await.unwrap();
         println!("life {}: made {} {:?}", self.seed, made.record.id, made.kind);

@@ -60,6 +60,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         wants_summaries: cluster.wants_summaries,
         may_write_alone: cluster.may_write_alone(),
         origin: None,
+        accepted_losses: Vec::new(),
         dismissal: cluster.requests.dismissal.clone(),
         standby: cluster.standby.clone(),
         store: build_store(cluster),
@@ -73,10 +74,11 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
     };
     let text = serde_json::to_vec(&(&config, &cluster.rolled)).unwrap_or_default();
     let revision = hex::encode(&Sha256::digest(&text)[..8]);
-    // The UID and the origin are no settings, so they are no part of the revision.
+    // The UID, the origin and the consents are no settings, so they are no part of the revision.
     let begins_empty = cluster.bootstrap == Bootstrap::Initdb && cluster.resume.is_none();
     let uid = if begins_empty { String::new() } else { cluster.uid.clone() };
-    InstanceConfig { revision, uid, origin: cluster.status.origin.clone(), ..config }
+    let (origin, accepted_losses) = (cluster.status.origin.clone(), cluster.requests.accepted_losses.clone());
+    InstanceConfig { revision, uid, origin, accepted_losses, ..config }
 }
 
 fn build_store(cluster: &ValidatedCluster) -> Option<StoreConfig> {

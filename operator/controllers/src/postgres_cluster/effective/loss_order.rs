@@ -29,7 +29,8 @@ impl LossOrder<'_> {
     /// The name of the loss that the user has accepted on this occasion.
     #[must_use]
     pub fn find_accepted(&self) -> Option<&str> {
-        self.cluster.requests.accept_loss.as_deref()?.strip_suffix(&self.name_occasion())
+        let occasion = self.name_occasion();
+        self.cluster.requests.accepted_losses.iter().rev().find_map(|loss| loss.strip_suffix(&occasion))
     }
 
     #[must_use]

@@ -198,8 +198,8 @@ pub struct Requests {
     pub restart: Option<String>,
     /// `pgherd.dev/upgrade`.
     pub upgrade: Option<String>,
-    /// `pgherd.dev/accept-loss`. It stays on the object.
-    pub accept_loss: Option<String>,
+    /// The values in `pgherd.dev/accept-loss`. It stays on the object.
+    pub accepted_losses: Vec<String>,
     /// `pgherd.dev/dismiss-lost-commits`. It stays on the object.
     pub dismissal: Option<String>,
     /// `pgherd.dev/replace-ca`. It stays on the object.
@@ -212,13 +212,19 @@ impl Requests {
     pub fn of(cluster: &PostgresCluster) -> Self {
         let annotations = cluster.metadata.annotations.as_ref();
         let value = |key: &str| annotations.and_then(|all| all.get(key)).map(|value| value.trim().to_owned());
+        let losses = value(keys::ACCEPT_LOSS).unwrap_or_default();
         Self {
             switchover: value(keys::SWITCHOVER),
             force_promote: value(keys::FORCE_PROMOTE),
             rebuild: value(keys::REBUILD),
             restart: value(keys::RESTART),
             upgrade: value(keys::UPGRADE),
-            accept_loss: value(keys::ACCEPT_LOSS),
+            accepted_losses: losses
+                .split(',')
+                .map(str::trim)
+                .filter(|loss| !loss.is_empty())
+                .map(str::to_owned)
+                .collect(),
             replace_ca: value(keys::REPLACE_CA),
             dismissal: value(keys::DISMISS_LOST_COMMITS),
         }

@@ -104,7 +104,7 @@ impl BackupArgs {
             "latest" => ParentChoice::Newest,
             id => ParentChoice::Id(id.to_owned()),
         };
-        Some(IncrementalOptions { parent, max_chain: self.max_chain, damaged: Vec::new() })
+        Some(IncrementalOptions::new(parent, self.max_chain))
     }
 
     /// Which files are to be read; none where the server sends them.

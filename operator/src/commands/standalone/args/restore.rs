@@ -60,6 +60,9 @@ pub struct RestoreArgs {
     /// the target.
     #[arg(long, requires = "until")]
     pub let_postgres_try: bool,
+    /// Restore an incremental backup that is not trusted. The refusal prints the value.
+    #[arg(long, value_name = "LOSS", value_delimiter = ',')]
+    pub accept_loss: Vec<String>,
 }
 
 fn parse_parallelism(text: &str) -> Result<u32, String> {

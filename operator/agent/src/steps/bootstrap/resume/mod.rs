@@ -37,7 +37,7 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
     let folder =
         ClusterFolder::connect(store, &config.cluster).await.map_err(|error| stall(agent, store_fails(error)))?;
     // The network may admit a new pod late, and the store may be starting too.
-    let found = Box::pin(survey(&with_retries(&folder, interval * 2), &config.uid, settings, &agent.archive)).await;
+    let found = Box::pin(survey(&with_retries(&folder, interval * 2), &config.uid, settings, agent)).await;
     let found = found.map_err(|obstacle| stall(agent, obstacle))?;
     agent.board.update_resume(|resume| resume.obstacle = None);
     let Some(estate) = found else { return Ok(None) };

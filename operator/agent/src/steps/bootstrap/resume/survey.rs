@@ -21,7 +21,7 @@ use pgherd_core::{
 
 use crate::{
     base::causes::describe_chain,
-    state::archive::{Archive, fault::find_fault},
+    state::{agent::Agent, archive::fault::find_fault},
 };
 
 /// What the former cluster has left, as it was before the restore.
@@ -35,12 +35,12 @@ pub(super) struct Estate {
     pub(super) gap: Option<Doubt>,
 }
 
-/// None if the cluster may start empty. `attempts` knows what earlier attempts could not restore.
+/// None if the cluster may start empty. It passes over what earlier attempts of this agent could not restore.
 pub(super) async fn survey(
     folder: &ClusterFolder,
     uid: &str,
     settings: &ResumeConfig,
-    attempts: &Archive,
+    agent: &Agent,
 ) -> Result<Option<Estate>, Obstacle> {
     let systems = folder.list_systems().await.map_err(store_fails)?;
     let current = folder.read_current().await.map_err(store_fails)?;
@@ -63,7 +63,7 @@ pub(super) async fn survey(
     if look.notes.has_source_left(&look.outline) {
         Doubt::Moved.settle(settings)?;
     }
-    let (plan, gap) = plan(&folder.store, &location, &look.outline, settings, attempts).await?;
+    let (plan, gap) = plan(&folder.store, &location, &look.outline, settings, agent).await?;
     Ok(Some(Estate { current, systems: found.systems, owner, archive: look.outline, plan, gap }))
 }
 
@@ -73,12 +73,14 @@ async fn plan(
     location: &ClusterLocation,
     archive: &ArchiveOutline,
     settings: &ResumeConfig,
-    attempts: &Archive,
+    agent: &Agent,
 ) -> Result<(ProvenRecovery, Option<Doubt>), Obstacle> {
+    let attempts = &agent.archive;
     let ask = |target| RecoveryQuestion {
         failed: attempts.damaged_backups.list(),
         suspected: attempts.early_ends.last(),
         timeline: Some(archive.history.timeline),
+        accepted_losses: agent.config().accepted_losses.clone(),
         ..RecoveryQuestion::new(target, Timestamp::now())
     };
     let prove = async |target| {
