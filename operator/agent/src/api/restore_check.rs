@@ -13,7 +13,10 @@ use pgherd_core::agent_api::{RestoreAnswer, RestoreQuestion};
 use crate::{
     archive::{
         store_access::own_location,
-        upload::{barrier::pass_archive_barrier, missing_metadata::put_back, owner::validate_own},
+        upload::{
+            barrier::pass_archive_barrier, last_wal::upload_before_recovery, missing_metadata::put_back,
+            owner::validate_own,
+        },
     },
     base::causes::describe_chain,
     state::agent::Agent,
@@ -37,6 +40,7 @@ async fn check(agent: &Agent, question: &RestoreQuestion) -> Result<RestoreAnswe
         put_back(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
     }
     validate_own(agent, &store, &location).await.map_err(|refusal| refusal.text)?;
+    upload_before_recovery(agent).await?;
     let room = observe_room(&agent.layout.volume);
     let asked = RecoveryQuestion {
         backup_id: question.backup_id.clone(),

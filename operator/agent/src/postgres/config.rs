@@ -38,6 +38,7 @@ use crate::{
     volume::{
         folders::list_names,
         inherited::{keep_inherited, read_text},
+        last_wal,
         local_state::{sync_folder, write_durably},
         observe_room,
     },
@@ -207,7 +208,9 @@ fn build_conf_input(
         },
         synchronous_standby_names: role.standby_names(),
         // An agent that is killed can leave the folder empty. An unreadable folder may still hold retained segments.
-        keeps_files: !list_names(&layout.kept_wal()).is_ok_and(|names| names.is_empty()),
+        keeps_files: [list_names(&layout.kept_wal()), last_wal::list_all_segments(layout)]
+            .iter()
+            .any(|names| !names.as_ref().is_ok_and(Vec::is_empty)),
         parameters: with_wal_limits(config.parameters.clone(), observe_wal_room(layout), segment_bytes),
         segment_bytes,
         fitted,

@@ -1,16 +1,17 @@
 //! What tells a cluster that was made from another one's data from its source, and from whatever else is made of it: all of them have one system
 //! identifier. See [`pgherd_backup::wal::claim_archive`] for what follows from it.
 
-use std::{fs, io, path::Path};
+use std::{fs, path::Path};
 
 use pgherd_backup::{
     catalog::{CatalogError, list_readable},
     store::ObjectStore,
-    wal::{OwnerError, find_origin, new_origin, read_owner, refuse_used, render_origin},
+    wal::{OwnerError, find_origin, new_origin, read_owner, refuse_used, render_origin, render_restore},
 };
 use pgherd_core::{
     agent_api::Bootstrap,
     backup::record::{BackupRecord, ClusterLocation},
+    cluster::{promotions::find_taken_timeline, register::Register},
     postgres::timeline::TimelineId,
 };
 
@@ -18,7 +19,7 @@ use crate::{
     archive::upload::{owner::refuse, preconditions::REMEDY},
     base::causes::describe_chain,
     state::{agent::Agent, error::StepError},
-    volume::local_state::write_durably,
+    volume::{inherited::read_text, local_state::write_durably},
 };
 
 /// Refuses a copy that would archive where another cluster with its data does, or did. Where that can't be found out now, it is before the
@@ -106,20 +107,20 @@ pub fn give_origin(pgdata: &Path, timeline: TimelineId) -> Result<String, StepEr
     name_origin(pgdata, timeline, &origin).map(|()| origin)
 }
 
-/// To be called while no server runs, and before anybody can have the file.
+/// Notes in the history of restored data which timeline the user has given up, so that a standby does not report its commits as lost.
+pub(super) async fn name_restore(agent: &Agent, register: &Register) -> Result<(), StepError> {
+    let Some(left) = find_taken_timeline(register) else { return Ok(()) };
+    add_line(&agent.layout.pgdata, agent.server.postgres.control().await?.timeline, &render_restore(left))
+}
+
 fn name_origin(pgdata: &Path, timeline: TimelineId, origin: &str) -> Result<(), StepError> {
+    let text = read_text(&pgdata.join("pg_wal").join(format!("{timeline}.history")));
+    if find_origin(&text) == Some(origin) { Ok(()) } else { add_line(pgdata, timeline, &render_origin(origin)) }
+}
+
+/// To be called while no server runs, and before anybody can have the file.
+fn add_line(pgdata: &Path, timeline: TimelineId, line: &str) -> Result<(), StepError> {
     let path = pgdata.join("pg_wal").join(format!("{timeline}.history"));
-    let write = || -> io::Result<()> {
-        let mut text = fs::read(&path)?;
-        if find_origin(&String::from_utf8_lossy(&text)) == Some(origin) {
-            return Ok(());
-        }
-        text.extend(render_origin(origin).as_bytes());
-        write_durably(&path, &text)
-    };
-    write().map_err(|source| StepError::Files {
-        action: "name the origin of this cluster in",
-        path: path.clone(),
-        source,
-    })
+    let written = fs::read(&path).and_then(|text| write_durably(&path, &[&text, line.as_bytes()].concat()));
+    written.map_err(|source| StepError::Files { action: "add a line to", path, source })
 }

@@ -7,6 +7,10 @@ use std::time::Duration;
 
 use pgherd_core::{
     agent_api::{DataSource, Phase, SourceReport},
+    backup::{
+        branches::can_archive_branch,
+        lost::{BranchVerdict, decide_fate},
+    },
     cluster::{
         register::Register,
         removal::commits::{Dispensable, Whereabouts, prove_dispensable},
@@ -26,7 +30,10 @@ use super::{
 use crate::{
     archive::{
         divergent::{Book, keep_tail},
-        upload::retained_wal,
+        upload::{
+            last_wal::{self, Fate},
+            retained_wal,
+        },
     },
     base::{causes::describe_chain, layout::slot_name},
     postgres::{
@@ -117,6 +124,12 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
         Plan::Rewind { fork } => (fork, None),
         Plan::Copy { fork, why } => (fork, Some(why)),
     };
+    // The primary from before a restore in place, if another instance has carried out that restore.
+    if decide_fate(register, own.history.timeline, fork) == BranchVerdict::Ordered
+        && can_archive_branch(&own.history, fork, &theirs.history)
+    {
+        last_wal::keep(agent, register, &agent.layout.pgdata, Fate::GivenUp)?;
+    }
     // What a restore in place left on purpose is in the archive already.
     let left = register.restore_of_term().is_some() && !local.was_primary;
     let mut book = Book::open_for_step(agent).await?;

@@ -16,7 +16,10 @@ use pgherd_core::{
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::{
-    archive::upload::backlog,
+    archive::upload::{
+        backlog,
+        last_wal::{self, Fate},
+    },
     base::{causes::describe_chain, clock::Boottime},
     lease::holding::{LeaseError, Seen},
     postgres::{
@@ -128,6 +131,12 @@ async fn stop_and_give_up(agent: &Agent, term: Term, why: &str) -> Result<(), St
     });
     let mode = if is_before_upgrade { StopMode::BeforeUpgrade } else { StopMode::Fast };
     let control = stop_cleanly(agent, why, mode, Duration::MAX).await;
+    // A retirement uploads its last WAL before it ends. If this fails, the restore or the upgrade tries again before it replaces the data.
+    if let Some(register) = agent.lease.known().filter(|it| it.awaits_restore() || it.awaits_upgrade())
+        && let Err(error) = last_wal::keep(agent, &register, &agent.layout.pgdata, Fate::MayServeAgain)
+    {
+        backlog::warn_of(&describe_chain(&error));
+    }
     give_up(agent, term, find_shutdown(agent, control.as_ref()), why).await
 }
 

@@ -13,7 +13,9 @@ use super::{
 };
 use crate::{base::layout::Layout, volume::local_state::FILE_NAME};
 
-fn locate(layout: &Layout) -> PathBuf {
+/// Where it lies.
+#[must_use]
+pub fn locate(layout: &Layout) -> PathBuf {
     Kind::BeforeRestore.within(&layout.volume)
 }
 

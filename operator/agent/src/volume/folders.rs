@@ -49,6 +49,10 @@ pub enum Kind {
     Unarchived,
     /// The unarchived segments of a [`Self::Former`] data directory.
     FormerWal,
+    /// The last WAL of a primary that had no successor, until the archive has it.
+    LastWal,
+    /// Such a folder while it is made.
+    UnfinishedLastWal,
     /// A copy of divergent WAL that the object store did not get.
     DivergentWal,
     /// Another such copy, made while the first one was there.
@@ -61,7 +65,7 @@ pub enum Kind {
 
 impl Kind {
     /// The first kind whose name fits counts, so the special kinds come before [`Self::Aside`].
-    const BY_NAME: [Self; 18] = [
+    const BY_NAME: [Self; 20] = [
         Self::Data,
         Self::BeforeRestore,
         Self::Superseded,
@@ -77,6 +81,8 @@ impl Kind {
         Self::MovedWal,
         Self::Unarchived,
         Self::FormerWal,
+        Self::LastWal,
+        Self::UnfinishedLastWal,
         Self::DivergentWal,
         Self::LaterDivergentWal,
         Self::UnfinishedWalCopy,
@@ -102,6 +108,8 @@ impl Kind {
             Self::MovedWal => "pg_wal.moved",
             Self::Unarchived => KEPT_WAL,
             Self::FormerWal => "pgherd.former-wal-",
+            Self::LastWal => "pgherd.last-wal-",
+            Self::UnfinishedLastWal => "pgherd.last-wal.unfinished",
             Self::DivergentWal => "divergent-wal",
             Self::LaterDivergentWal => "divergent-wal-",
             Self::UnfinishedWalCopy => "divergent-wal.unfinished",

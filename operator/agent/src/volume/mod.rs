@@ -10,6 +10,7 @@ mod error;
 pub mod folders;
 pub mod followed;
 pub mod inherited;
+pub mod last_wal;
 pub mod lineage;
 pub mod load_history;
 pub mod local_state;

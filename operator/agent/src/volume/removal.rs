@@ -21,11 +21,12 @@ use pgherd_core::{
 
 use super::{
     VolumeError,
-    folders::{Kind, exists, list_wal_links, may_exist, name_of},
+    folders::{Kind, exists, list_names, list_wal_links, may_exist, name_of},
     lineage::read_lineage,
     local_state::sync_folder,
     marker::is_disposable,
     orphans::{list_unlinked, may_hold_commits, prove_redundant},
+    wal_dir::is_segment_name,
 };
 use crate::base::{file_work::remove_stale, layout::Layout};
 
@@ -135,12 +136,20 @@ fn is_proven(folder: &Path, proof: Proof<'_>) -> Result<bool, VolumeError> {
             }
             _ => false,
         },
-        Kind::Incoming | Kind::Copied | Kind::NextVersion | Kind::Slot | Kind::UnfinishedWalCopy => {
+        Kind::Incoming
+        | Kind::Copied
+        | Kind::NextVersion
+        | Kind::Slot
+        | Kind::UnfinishedWalCopy
+        | Kind::UnfinishedLastWal => {
             matches!(proof, Proof::Unused)
         }
         Kind::OldVersion => is_replaced && exists(&folder.with_file_name(Kind::Data.name()))?,
         Kind::MovedWal => is_replaced && exists(&folder.with_file_name("pg_wal"))?,
         Kind::Unarchived => is_replaced,
+        Kind::LastWal => {
+            matches!(proof, Proof::Unused) && !list_names(folder)?.iter().any(|name| is_segment_name(name))
+        }
         Kind::DivergentWal | Kind::LaterDivergentWal => matches!(proof, Proof::Saved(it) if it.holds_without_volume()),
         Kind::Unsaved | Kind::Former | Kind::FormerWal => false,
     })

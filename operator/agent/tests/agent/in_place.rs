@@ -31,7 +31,7 @@ use crate::{
 /// While a file of this name lies beside the client, a recovery to a target waits for its WAL.
 const HOLD: &str = "executable.hold";
 
-fn prepare(instances: u32) -> Cluster {
+pub(crate) fn prepare(instances: u32) -> Cluster {
     let quorum = VoterSet { voters: Vec::new(), acks: instances - 1 };
     let mut cluster = Cluster::new(MemoryRegister::new(Register { quorum, ..first_register() }), instances);
     let hold = "\nselect(undef, undef, undef, 0.05) while -e \"$0.hold\" && -e 'recovery.signal';\n";
@@ -58,7 +58,7 @@ pub(crate) async fn mark(primary: &Instance, name: &str) -> RecoveryTarget {
     RecoveryTarget::Time(Timestamp::now().to_string())
 }
 
-async fn read_marks(instance: &Instance) -> String {
+pub(crate) async fn read_marks(instance: &Instance) -> String {
     let query = "SELECT coalesce(string_agg(name, ' ' ORDER BY name), '') FROM public.marks";
     session(instance, "app").await.query(query, &[]).await.unwrap()[0].get(0)
 }

@@ -27,6 +27,7 @@ mod in_place;
 mod initdb;
 mod interrupted;
 mod last_copy;
+mod last_wal;
 mod lives;
 mod load;
 mod local_backup;

@@ -44,21 +44,25 @@ async fn prepare() -> (Cluster, Instance, Upgrade) {
     let mut cluster = Cluster::new(MemoryRegister::new(register), 1);
     cluster.config.parameters.insert("wal_level".into(), "logical".into());
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
+    let upgrade = prepare_upgrade(&primary);
+    (cluster, primary, upgrade)
+}
+
+pub(crate) fn prepare_upgrade(primary: &Instance) -> Upgrade {
     let layout = &primary.agent.layout;
     let (folder, found) = (meeting_place(layout), Binaries::observe().unwrap());
     let bin = fs::canonicalize(found.program("postgres")).unwrap().parent().unwrap().to_owned();
     fs::create_dir_all(&folder).unwrap();
     symlink(&bin, old_programs::bin(&folder)).unwrap();
-    let upgrade = Upgrade { volume: Volume::of(&layout.pgdata), folder, binaries: Binaries::at(bin) };
-    (cluster, primary, upgrade)
+    Upgrade { volume: Volume::of(&layout.pgdata), folder, binaries: Binaries::at(bin) }
 }
 
-async fn perform(upgrade: &Upgrade) -> Result<(), UpgradeError> {
+pub(crate) async fn perform(upgrade: &Upgrade) -> Result<(), UpgradeError> {
     upgrade.perform(MemberId("upgraded".into()), Term(2), &[]).await
 }
 
 /// Starts another pod on the volume, and makes it primary with the data that it finds.
-async fn serve_again(cluster: &Cluster) -> Instance {
+pub(crate) async fn serve_again(cluster: &Cluster) -> Instance {
     let instance = cluster.start("c-0", "uid-next");
     let found = wait_for(&instance, "showing its data", |status| status.member.is_some()).await;
     cluster.register.edit(|register| {

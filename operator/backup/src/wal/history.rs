@@ -23,6 +23,19 @@ pub const PLACEHOLDER: &str = "# pgherd: the archive has a timeline of this numb
 /// A longer one is refused: it tells of thousands of promotions.
 const MAX_HISTORY_BYTES: u64 = ObjectKind::History.max_bytes();
 
+/// The line that says that a restore in place has given up the timeline `left`. To PostgreSQL it is a comment.
+#[must_use]
+pub fn render_restore(left: TimelineId) -> String {
+    format!("# pgherd restore from timeline {}\n", left.0)
+}
+
+/// Whether the text of a `.history` has that line.
+#[must_use]
+pub fn names_restore(history: &str, left: TimelineId) -> bool {
+    let wanted = render_restore(left);
+    history.split_inclusive('\n').any(|line| line == wanted)
+}
+
 /// The `.history` of a timeline, proven by its digest, or else by its form and by its parent's.
 pub(super) async fn read_history(
     store: &ObjectStore,

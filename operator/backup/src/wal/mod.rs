@@ -52,7 +52,7 @@ pub use event::{Event, EventKind, last_commit, last_time};
 pub use fetch::{Delivery, FetchOutcome, PARTIAL_PREFIX, fetch, fetch_along, place, read};
 pub(crate) use gaps::Files;
 pub use gaps::{decide_needed, missing_segments};
-pub use history::PLACEHOLDER;
+pub use history::{PLACEHOLDER, names_restore, render_restore};
 pub(crate) use listing::WalListing;
 pub use name::{WalName, segment_name, segment_names};
 pub use new_commits::CommitSearch;

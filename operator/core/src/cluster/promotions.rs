@@ -53,7 +53,16 @@ pub fn find_highest_timeline(register: &Register) -> Option<TimelineId> {
 #[must_use]
 pub fn find_taken_timeline(register: &Register) -> Option<TimelineId> {
     let candidates = register.failover.iter().flat_map(|note| &note.candidates);
-    candidates.filter_map(|candidate| candidate.timeline).max().max(register.highest_timeline)
+    // Restored data begins on an earlier timeline than the one that its term leaves.
+    let left = register.restore_of_term().and(present_promotion(register)).map(|promotion| promotion.parent_timeline);
+    candidates.filter_map(|candidate| candidate.timeline).max().max(register.highest_timeline).max(left)
+}
+
+/// Whether the register keeps later promotions and restores from taking the number of this timeline.
+#[must_use]
+pub fn is_timeline_taken(register: &Register, timeline: TimelineId) -> bool {
+    let left = present_promotion(register).map(|promotion| promotion.parent_timeline);
+    Some(timeline) <= find_taken_timeline(register).max(register.timeline).max(left)
 }
 
 /// This member was chosen for the present term and has not become primary: nobody has seen it as one, and the newest

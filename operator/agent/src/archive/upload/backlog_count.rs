@@ -9,7 +9,7 @@ use crate::{
     base::{causes::describe_chain, file_work, layout::Layout},
     postgres::config::Role,
     state::agent::Agent,
-    volume::{aside::find_kept_folder, local_state::LocalState},
+    volume::{aside::find_kept_folder, last_wal, local_state::LocalState},
 };
 
 const EVERY: Duration = Duration::from_secs(2);
@@ -65,7 +65,7 @@ fn count(layout: &Layout, with_pg_wal: bool) -> (u64, bool) {
         Ok(Vec::new())
     };
     // A segment is kept before its mark goes, so this order misses none.
-    let listings = [ready, retained_wal::observe(layout)];
+    let listings = [ready, retained_wal::observe(layout), last_wal::list_all_segments(layout)];
     let names: BTreeSet<&String> = listings.iter().flatten().flatten().collect();
     (names.len() as u64, local.is_ok() && listings.iter().all(Result::is_ok))
 }

@@ -6,6 +6,7 @@ pub mod backlog_count;
 pub mod barrier;
 pub mod current_cluster;
 pub(super) mod history_conflict;
+pub mod last_wal;
 pub mod missing_metadata;
 pub mod owner;
 pub mod preconditions;

@@ -1,7 +1,7 @@
 //! Checks with `owner.json` that the archive belongs to this cluster, before the first upload and the first download. Another copy of the
 //! same data has the same system identifier, and uses the same file names for other WAL.
 
-use std::fs;
+use std::{fs, path::Path};
 
 use pgherd_backup::{
     store::ObjectStore,
@@ -60,13 +60,24 @@ pub(super) async fn claim_without_server(
     location: &ClusterLocation,
     history: &TimelineHistory,
 ) -> Result<(), Refusal> {
-    let text = read_history(agent, history.timeline);
+    claim_with_history(agent, store, location, history, &agent.layout.pgdata.join("pg_wal")).await?;
+    let found = history_conflict::find_rival_of(agent, store, location, history.clone(), true).await?;
+    found.map_or(Ok(()), |found| Err(history_conflict::describe(&found)))
+}
+
+/// Claims the archive for the origin that the history file in the folder `wal` names. It does not look at the WAL.
+pub(super) async fn claim_with_history(
+    agent: &Agent,
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    history: &TimelineHistory,
+    wal: &Path,
+) -> Result<(), Refusal> {
+    let text = read_history_in(wal, history.timeline);
     let text = text.ok_or_else(|| Refusal::passing("the history of its timeline can't be read"))?;
     let cluster = name_cluster(agent);
     let claimant = Claimant { origin: find_origin(&text), history, cluster: &cluster, was_owner: false, wal: None };
-    claim_archive(store, location, &claimant).await.map_err(|error| refuse(&error))?;
-    let found = history_conflict::find_rival_of(agent, store, location, history.clone(), true).await?;
-    found.map_or(Ok(()), |found| Err(history_conflict::describe(&found)))
+    claim_archive(store, location, &claimant).await.map_err(|error| refuse(&error))
 }
 
 /// Makes sure that the primary, whose history names this origin, has claimed the archive. It writes and remembers nothing.
@@ -166,10 +177,14 @@ pub fn refuse(error: &OwnerError) -> Refusal {
 
 /// The text of a timeline's history, which names its origin; None where the file is not here.
 fn read_history(agent: &Agent, timeline: TimelineId) -> Option<String> {
+    read_history_in(&agent.layout.pgdata.join("pg_wal"), timeline)
+}
+
+fn read_history_in(wal: &Path, timeline: TimelineId) -> Option<String> {
     if timeline <= TimelineId(1) {
         return Some(String::new());
     }
-    let path = agent.layout.pgdata.join("pg_wal").join(format!("{timeline}.history"));
+    let path = wal.join(format!("{timeline}.history"));
     let text = fs::read(&path).inspect_err(|error| {
         tracing::warn!(path = %path.display(), error = %error, "failed to read the timeline's history, which says whose archive this is");
     });

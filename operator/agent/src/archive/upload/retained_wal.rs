@@ -18,7 +18,8 @@ use crate::{
     volume::{
         VolumeError,
         folders::{list_names, may_exist},
-        local_state::{LocalState, sync_folder, write_durably},
+        last_wal::{link, link_or_copy},
+        local_state::{LocalState, sync_folder},
         wal_dir::is_segment_name,
     },
 };
@@ -66,23 +67,6 @@ fn keep_by(layout: &Layout, names: &[String], link: fn(&Path, &Path) -> io::Resu
 pub fn observe_ready(pg_wal: &Path) -> Result<impl Iterator<Item = String> + use<>, VolumeError> {
     let ready = list_names(&pg_wal.join("archive_status"))?.into_iter();
     Ok(ready.filter_map(|name| name.strip_suffix(".ready").map(str::to_owned)).filter(|name| is_segment_name(name)))
-}
-
-fn link(from: &Path, to: &Path) -> io::Result<()> {
-    match fs::hard_link(from, to) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-        linked => linked,
-    }
-}
-
-fn link_or_copy(from: &Path, to: &Path) -> io::Result<()> {
-    match link(from, to) {
-        // A file system that has no second names.
-        Err(error) if matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported) => {
-            write_durably(to, &fs::read(from)?)
-        }
-        linked => linked,
-    }
 }
 
 /// The segments that are kept, oldest first.

@@ -9,18 +9,22 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     backup::record::ClusterLocation,
-    postgres::{lsn::Lsn, timeline::TimelineHistory},
+    postgres::{
+        lsn::Lsn,
+        timeline::{TimelineHistory, TimelineId},
+    },
 };
 use tokio::{task::JoinSet, time::timeout};
 
 use super::{
     history_conflict::{compare, describe, find_first_own, refuse_rival},
-    owner::{claim_again, claim_own, claim_without_server, validate_named_owner},
+    owner::{claim_again, claim_own, claim_with_history, claim_without_server, validate_named_owner},
     preconditions::build_uploader,
 };
 use crate::{
     base::causes::describe_chain,
     state::{agent::Agent, archive::Refusal},
+    volume::{wal_dir::observe_history_in, wal_scan::NewestWal},
 };
 
 /// The checks and an upload are given up once the store has answered nothing for this time.
@@ -41,6 +45,8 @@ pub(in crate::archive) enum Author {
     Repairing,
     /// A former primary with this history, on which no server runs.
     Stopped(TimelineHistory),
+    /// A former primary whose last WAL is in the folder `wal`. Its data directory may be gone.
+    Ended { wal: PathBuf, newest: NewestWal },
     /// Another primary has claimed the archive.
     Behind {
         origin: Option<String>,
@@ -86,6 +92,20 @@ impl ArchiveWriter {
                     refuse_rival(agent, store, location).await
                 }
                 Author::Stopped(history) => claim_without_server(agent, store, location, history).await,
+                Author::Ended { wal, newest } => {
+                    let history = observe_history_in(wal, newest.timeline);
+                    claim_with_history(agent, store, location, &history, wal).await?;
+                    // The archive may have more of this timeline, because the data serves again after a failed restore or upgrade.
+                    let own = VolumeWal {
+                        history: history.fork(newest.end, TimelineId(u32::MAX)),
+                        first: newest.timeline,
+                        is_writer: false,
+                        pg_wal: wal.clone(),
+                        kept: wal.clone(),
+                        segment_bytes: newest.segment_bytes,
+                    };
+                    compare(agent, store, location, &own).await?.map_or(Ok(()), |rival| Err(describe(&rival)))
+                }
                 Author::Behind { origin, shared, wal, segment_bytes } => {
                     validate_named_owner(store, location, origin.as_deref()).await?;
                     let own = VolumeWal {

@@ -132,6 +132,8 @@ pub struct Archive {
     pub(crate) owner: tokio::sync::Mutex<Option<OwnerFinding>>,
     pub(crate) rival: tokio::sync::Mutex<Option<RivalFinding>>,
     pub(crate) looks: tokio::sync::Mutex<ArchiveScans>,
+    /// Held while the last WAL of an earlier primary is uploaded.
+    pub(crate) last_wal: tokio::sync::Mutex<()>,
     /// This agent has noted a break in the WAL since the last look began.
     pub(crate) has_new_break: AtomicBool,
     /// Whether the cluster can be restored in place.
@@ -164,6 +166,7 @@ impl Default for Archive {
             owner: tokio::sync::Mutex::default(),
             rival: tokio::sync::Mutex::default(),
             looks: tokio::sync::Mutex::default(),
+            last_wal: tokio::sync::Mutex::default(),
             has_new_break: AtomicBool::default(),
             restore_check: Arc::default(),
             search: pgherd_backup::recovery_plan::SearchLog::default(),

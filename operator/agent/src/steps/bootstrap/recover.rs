@@ -20,7 +20,10 @@ use super::{
     replay::{Recovered, RecoveryKind, Replay},
 };
 use crate::{
-    archive::store_access::decide_retry_budget,
+    archive::{
+        fetch::timeline_numbers::hold_known_numbers, store_access::decide_retry_budget,
+        upload::last_wal::upload_before_recovery,
+    },
     base::causes::describe_chain,
     lease::holding::LeaseError,
     observe::differences::{KEPT_SOURCE_FILES, SourceFiles},
@@ -102,6 +105,11 @@ impl Recovery<'_> {
         let (agent, pgdata) = (self.agent, &self.agent.layout.pgdata);
         agent.board.set_phase(Phase::Restoring, "looking for the backup and the target");
         let store = connect_source(self.from).await?;
+        if self.kind == RecoveryKind::InPlace && self.target == RecoveryTarget::Latest {
+            // Any other target lies in WAL that was archived before the primary stopped.
+            let failed = |why| StepError::Bootstrap { what: "the end of the WAL is not in the archive", why };
+            self.unless_cancelled(async { upload_before_recovery(agent).await.map_err(failed) }).await?;
+        }
         let named = self.unless_cancelled(Box::pin(self.hold_named_backup(&store))).await?;
         let plan = self.unless_cancelled(Box::pin(self.plan(&store))).await?;
         let (location, record) = (&plan.location, &plan.backup);
@@ -126,6 +134,7 @@ impl Recovery<'_> {
             Box::pin(self.replay(&store, &plan, &intent, sequel)).await?;
         if self.kind == RecoveryKind::InPlace {
             self.unless_cancelled(Box::pin(origin::keep_origin(agent, &store, &location.cluster))).await?;
+            origin::name_restore(agent, self.register).await?;
         }
         differences.extend(plan.warning.clone());
         differences.extend(damaged.describe(&record.id));
@@ -158,6 +167,10 @@ impl Recovery<'_> {
         let failed =
             |error| StepError::Bootstrap { what: "failed to prepare the recovery", why: describe_chain(&error) };
         plan.prepare(store, pgdata).await.map_err(failed)?;
+        if self.kind == RecoveryKind::InPlace {
+            // The archive may get the history of the former primary only later.
+            hold_known_numbers(pgdata, self.register, plan.timeline)?;
+        }
         if sequel != Sequel::Replay {
             // The first start replaces the source's configuration.
             SourceFiles::keep(pgdata)?;

@@ -121,7 +121,7 @@ async fn replace(agent: &Agent, followed: &mut Followed, watch: &mut SourceWatch
         let reached = Some(followed.reached.time).filter(|_| fork.is_none());
         let copy = async {
             if let Some(fork) = fork {
-                discarded::note_fork(agent, followed, fork).await?;
+                discarded::note_fork(agent, followed, watch, fork).await?;
             }
             copy_anew(agent, &followed.system_id, why, reached).await
         };

@@ -20,7 +20,7 @@ use pgherd_core::{
 use tokio::time::{Instant, sleep, timeout};
 
 use self::segments::Round;
-use super::{retained_wal, writer::Author};
+use super::{last_wal, retained_wal, writer::Author};
 use crate::{
     archive::divergent::look_after_tails,
     base::{causes::describe_chain, file_work},
@@ -40,6 +40,7 @@ pub async fn keep_settling(agent: Arc<Agent>) {
     loop {
         let of_tails = Box::pin(look_after_tails(&agent)).await;
         let outcome = Box::pin(settle(&agent, &mut served_at, &mut complete)).await.and(of_tails);
+        let outcome = outcome.and(Box::pin(last_wal::upload_all(&agent)).await.map_err(|refusal| refusal.text));
         if let Err(error) = &outcome {
             warn_of(error);
         }

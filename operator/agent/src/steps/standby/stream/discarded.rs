@@ -5,7 +5,7 @@ use std::future::ready;
 use pgherd_backup::{
     lost::search_commits,
     store::ObjectStore,
-    wal::{WalError, is_archived},
+    wal::{WalError, is_archived, names_restore},
 };
 use pgherd_core::{
     backup::{lost::Commits, record::ClusterLocation},
@@ -14,7 +14,7 @@ use pgherd_core::{
 
 use crate::{
     base::causes::describe_chain,
-    state::{agent::Agent, error::StepError},
+    state::{agent::Agent, error::StepError, source_watch::SourceWatch},
     steps::standby::{locate_source, record::Followed},
     volume::{
         followed::list_discarded,
@@ -22,16 +22,22 @@ use crate::{
     },
 };
 
-/// Marks the data as one that stays for good, unless it is proven that the archive has all its commits after `fork`.
+/// Marks the data as one that stays for good, unless the archive has all its commits after `fork`, or a restore in place has discarded
+/// them. The source archives those too, but may do so late.
 pub(in crate::steps::standby) async fn note_fork(
     agent: &Agent,
     followed: &mut Followed,
+    watch: &SourceWatch,
     fork: Lsn,
 ) -> Result<(), StepError> {
     if followed.discarded_after.is_some() || agent.config().stream_secret_dir().is_none() {
         return Ok(());
     }
     let source = locate_source(agent, Some(&followed.system_id))?.cluster;
+    let newest = watch.found(&source).and_then(|look| look.as_ref().ok()?.history_files.first());
+    if newest.is_some_and(|(_, text)| names_restore(&String::from_utf8_lossy(text), followed.reached.timeline)) {
+        return Ok(());
+    }
     let found = search_unarchived(agent, followed, &source, fork).await.map_err(|error| {
         StepError::NotYet(format!("the standby's WAL can't be compared with the archive: {}", describe_chain(&error)))
     })?;

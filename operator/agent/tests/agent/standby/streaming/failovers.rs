@@ -7,10 +7,11 @@ use nix::{
     unistd::Pid,
 };
 use pgherd_core::agent_api::{Phase, RecoveryTarget};
-use pgherd_test_kit::wait_until;
+use pgherd_test_kit::{proxy::Proxy, wait_until};
 
 use super::{INSERT, Regions, assert_first_copy, demand_reached, wait_streamed};
 use crate::{
+    last_wal::{refuse_later_wal, write_until_stopped},
     standby::site::{count, count_former, follower, kill},
     support::{
         Instance,
@@ -135,6 +136,29 @@ async fn a_restore_in_place_leads_to_a_new_copy_and_to_no_report() {
     assert_eq!((count(&one).await, count_former(&one)), (11, 0));
     crate::origins::write_and_archive(&primary).await;
     wait_without_aside(&one).await;
+    one.terminate().await;
+    primary.terminate().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_in_place_raises_no_alarm_although_the_archive_lacks_the_last_commits() {
+    let (mut regions, mut source, one) = Regions::start(1).await;
+    let (primary, proxy) = (source.pop().unwrap(), Proxy::start(&regions.south.minio.config.endpoint));
+    regions.south.cluster.config.store.as_mut().unwrap().endpoint.clone_from(&proxy.endpoint);
+    regions.south.deliver(&[&primary]);
+    wait_write(&primary, INSERT).await;
+    let restore = request("back", RecoveryTarget::Lsn(written(&primary).await));
+    wait_write(&primary, "SELECT pg_create_restore_point('here')").await;
+    refuse_later_wal(&proxy, &primary, 1).await;
+    let (cluster, instances) = (&regions.south.cluster, [&primary]);
+    let restoring = operate(cluster, &instances, Some(&restore), |register| has_ended(register, "back"));
+    tokio::join!(write_until_stopped(&primary, INSERT), restoring).1.unwrap();
+    cluster.register.edit(|register| register.quorum.acks = 0);
+    wait_write(&primary, "INSERT INTO public.rows VALUES (1)").await;
+    wait_streamed(&one, &primary).await;
+    assert_eq!((count(&one).await, count_former(&one)), (11, 0));
+    assert_eq!(follower(&one.agent.board.status()).kept_commits, None);
+    assert!(proxy.heal() > 0);
     one.terminate().await;
     primary.terminate().await;
 }
