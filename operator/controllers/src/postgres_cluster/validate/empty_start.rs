@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 /// What holds for a cluster whose volumes are empty.
 #[derive(Clone, Debug, PartialEq)]
 pub enum EmptyStart {
-    /// It has no store, or it gets its data from a recovery, from `restoreOnCreate` or from a migration.
+    /// It has no store, or it gets its data from a recovery or from `restoreOnCreate`.
     Unguarded,
     /// The user wants it empty, whatever the store has.
     Ordered,
@@ -28,6 +28,7 @@ pub enum EmptyStart {
 pub struct GuardedSpec {
     backup: BackupConfig,
     scripts: Vec<Script>,
+    has_migration: bool,
 }
 
 pub(super) fn validate_empty_start(cluster: &PostgresCluster) -> EmptyStart {
@@ -40,19 +41,20 @@ pub(super) fn validate_empty_start(cluster: &PostgresCluster) -> EmptyStart {
         Some(RestoreOnCreate::IfFound | RestoreOnCreate::Always) => EmptyStart::Unguarded,
         Some(RestoreOnCreate::Never) => EmptyStart::Ordered,
         None if is_ordered => EmptyStart::Ordered,
-        None if recovers || spec.migration.is_some() => EmptyStart::Unguarded,
+        None if recovers => EmptyStart::Unguarded,
         None => EmptyStart::Guarded(Box::new(GuardedSpec {
             backup: backup.clone(),
             scripts: spec.scripts.clone().unwrap_or_default(),
+            has_migration: spec.migration.is_some(),
         })),
     }
 }
 
 /// The merge patch that makes the cluster restore these backups. The restored cluster must not write into their folder, so it gets
-/// another prefix. It replaces the lost database, so the scripts that mask copies must not run in it.
+/// another prefix. It replaces the lost database, so neither the scripts that mask copies nor its migration may run in it.
 #[must_use]
 pub fn build_restore_patch(guarded: &GuardedSpec, name: &str, namespace: &str, found: &FoundBackups) -> Value {
-    let GuardedSpec { backup, scripts } = guarded;
+    let GuardedSpec { backup, scripts, has_migration } = guarded;
     let prefix_of = |store: &ObjectStore| store.prefix.as_deref().unwrap_or(namespace).trim_end_matches('/').to_owned();
     let moved = |store: &ObjectStore| json!({"objectStore": {"prefix": format!("{}-restored", prefix_of(store))}});
     let source = ObjectStore { prefix: Some(prefix_of(&backup.object_store)), ..backup.object_store.clone() };
@@ -64,6 +66,9 @@ pub fn build_restore_patch(guarded: &GuardedSpec, name: &str, namespace: &str, f
         json!({"bootstrap": {"initdb": null, "recovery": {"from": from}}, "backup": moved(&backup.object_store)});
     if let Some(mirror) = &backup.mirror {
         spec["backup"]["mirror"] = moved(&mirror.object_store);
+    }
+    if *has_migration {
+        spec["migration"] = Value::Null;
     }
     if let Some(version) = found.other_version {
         spec["version"] = json!(version);

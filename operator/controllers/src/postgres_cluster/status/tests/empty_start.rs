@@ -79,13 +79,20 @@ fn the_printed_restore_does_not_mask_the_lost_database() {
 }
 
 #[test]
-fn a_throwaway_cluster_and_the_target_of_a_migration_need_no_order() {
-    for spec in [
-        with_store("restoreOnCreate: Never", ""),
-        with_store("restoreOnCreate: IfFound", ""),
-        with_store("", "migration: {from: {clusterRef: {name: old}}}"),
-        MINIMAL.to_owned(),
-    ] {
+fn a_migration_that_stays_in_the_manifest_does_not_turn_the_guard_off_and_the_printed_restore_removes_it() {
+    let spec = with_store("", "migration: {from: {clusterRef: {name: old}}}");
+    assert!(is_guarded(&spec, ""));
+    let mut round = found();
+    round.cluster = validated(&spec);
+    let status = round.next();
+    assert!(condition(&status, "Stalled").message.contains(r#""migration":null"#));
+}
+
+#[test]
+fn a_throwaway_cluster_needs_no_order() {
+    for spec in
+        [with_store("restoreOnCreate: Never", ""), with_store("restoreOnCreate: IfFound", ""), MINIMAL.to_owned()]
+    {
         assert!(!is_guarded(&spec, ""), "{spec}");
     }
     assert_eq!(Round::new(&with_store("restoreOnCreate: Never", ""), settled(at(1), "1", 1)).cluster.resume, None);
