@@ -45,7 +45,7 @@ pub struct Migration {
     #[schemars(range(max = 1_000_000))]
     pub attempt: Option<u32>,
     /// Moves the writes although data may be missing, even if the source is gone. Such a move has no way back. It holds for one move,
-    /// and for a further one only with a higher `attempt`.
+    /// and for a further one only with a higher `attempt`. If it is set before the copy begins, it also needs a higher `attempt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force: Option<bool>,
 }
@@ -184,6 +184,9 @@ pub struct MigrationStatus {
     /// Whether the writes can go back to the source after they have moved here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_way_back: Option<bool>,
+    /// `force` was set with this `attempt` before the copy began. It may be left from an earlier migration, so it has no effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ignored_force_attempt: Option<u32>,
     /// The last ten moves of the writes. The newest is the last one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<MigrationMove>,

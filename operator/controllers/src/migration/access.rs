@@ -45,7 +45,7 @@ pub(super) async fn find_access(
         return Ok(Err(format!("the Secret {secret} has no password")));
     };
     // Neither the end nor a forced move may wait for a source that is gone.
-    let is_forced = cluster.spec.migration.as_ref().is_some_and(|migration| migration.force == Some(true));
+    let is_forced = super::force::is_forced(cluster.spec.migration.as_ref(), from);
     let gone = || Ok(ServerAccess { uri: String::new(), ca: None });
     let source = match (&from.cluster, &from.connection_secret) {
         (Some(name), _) => match context.stores.clusters.get(&namespace, name) {

@@ -4,6 +4,7 @@
 
 mod access;
 mod clients;
+mod force;
 mod login;
 mod request;
 mod status;
@@ -158,6 +159,7 @@ async fn advance(
         connection_secret: from
             .map_or_else(|| known.connection_secret.clone(), |from| name(from.connection_secret_ref.as_ref())),
         allows_verify_ca: known.allows_verify_ca || !known.phase.is_begun(),
+        ignored_force_attempt: force::find_ignored_attempt(cluster.spec.migration.as_ref(), known),
         observed_generation: cluster.metadata.generation,
         ..known.clone()
     };

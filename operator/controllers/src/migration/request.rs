@@ -9,7 +9,7 @@ use pgherd_crds::{
     v1alpha1::postgres_cluster::{Migration, MigrationPhase, MigrationStatus},
 };
 
-use super::access::Accesses;
+use super::{access::Accesses, force::is_forced};
 use crate::declared_roles::{Declared, declare_cluster_role, declare_role, list_generated_passwords};
 
 /// `roles` are the PostgresRoles of the cluster.
@@ -33,14 +33,14 @@ pub(super) fn build_request(
         goal,
         declared: of_spec.chain(others).map(|declared| declared.wanted).collect(),
         keeps_locale: initdb.is_some_and(|initdb| initdb.encoding.is_some() || initdb.locale.is_some()),
-        options: spec.migration.as_ref().map(build_options).unwrap_or_default(),
+        options: spec.migration.as_ref().map(|migration| build_options(migration, known)).unwrap_or_default(),
         generated_passwords: generated,
         was_refused: known.phase == MigrationPhase::Refused,
         allows_verify_ca: known.allows_verify_ca,
     }
 }
 
-fn build_options(migration: &Migration) -> MigrationOptions {
+fn build_options(migration: &Migration, known: &MigrationStatus) -> MigrationOptions {
     let (rename, left_out) =
         (migration.rename.clone().unwrap_or_default(), migration.leave_out.clone().unwrap_or_default());
     MigrationOptions {
@@ -53,7 +53,7 @@ fn build_options(migration: &Migration) -> MigrationOptions {
         left_out_large_objects: left_out.large_objects.unwrap_or_default(),
         max_extra_pause_seconds: migration.max_extra_pause_seconds,
         attempt: migration.attempt.unwrap_or_default(),
-        force: migration.force.unwrap_or_default(),
+        force: is_forced(Some(migration), known),
         accepted_superusers: migration.accepted_superusers.clone().unwrap_or_default(),
         way_back: migration.way_back.as_ref().map(|way| (way.host.clone(), way.port.unwrap_or(POSTGRES_PORT))),
     }
