@@ -14,6 +14,7 @@ use super::{
     follow::follower_writes::explain_lock,
     hand_over::way_back::drop_login,
     hosted::grants::render_reopening,
+    incomplete,
     servers::{
         access::Access,
         leader::{Answering, Leader, find_leader, identify},
@@ -64,6 +65,10 @@ pub(super) async fn end(
     let closed =
         reopening.map(|statements| format!("the source stays closed, and these statements open it: {statements}"));
     closed.iter().for_each(|sentence| tracing::info!("{sentence}"));
+    let (is_open, mut incomplete) = (ours.is_open().await? == Some(true), Vec::new());
+    for (name, own) in ours.databases.iter().filter(|_| !is_open) {
+        incomplete.extend(incomplete::note(own, name).await?.then_some(name.as_str()));
+    }
     for (index, (_, own)) in ours.databases.iter().enumerate() {
         match theirs.as_ref().and_then(|theirs| theirs.databases.get(index)) {
             Some((_, other)) => {
@@ -82,17 +87,18 @@ pub(super) async fn end(
         }
     }
     drop_login(&ours.admin).await?;
-    let is_open = ours.is_open().await? == Some(true);
     let behind = if is_open { None } else { advance_sequences(&ours).await? };
     for (name, own) in &ours.databases {
         // In one transaction: a call that goes on after an interruption sees by what is closed who took the writes.
-        let open = if is_open { String::new() } else { render_limits(once((name.as_str(), last_limit(own).await?))) };
+        let stays = is_open || incomplete.contains(&name.as_str());
+        let open = if stays { String::new() } else { render_limits(once((name.as_str(), last_limit(own).await?))) };
         clear(own, &open).await.map_err(explain_lock)?;
     }
     let message = left.map(|why| {
         format!("the publications, slots and subscriptions called pgherd_migration are left on the other server, and slots keep its WAL: {why}")
     });
-    let message = message.into_iter().chain(closed).chain(behind).reduce(|first, second| format!("{first}; {second}"));
+    let sentences = message.into_iter().chain(closed).chain(behind).chain(incomplete::explain(&incomplete));
+    let message = sentences.reduce(|first, second| format!("{first}; {second}"));
     Ok(MigrationReport::brief(if leads { MigrationPhase::Completed } else { MigrationPhase::Cancelled }, message))
 }
 
@@ -148,8 +154,13 @@ pub(crate) async fn clear_restored(agent: &Agent) -> Result<Vec<String>, SqlErro
             continue;
         }
         session.execute("SET synchronous_commit = local").await?;
+        let is_closed =
+            admin.one("SELECT datconnlimit = 0 FROM pg_database WHERE datname = $1", &[&name]).await?.get(0);
+        let is_incomplete = is_closed && incomplete::note(&session, name).await?;
         drop_subscription(&session).await?;
-        if admin.one("SELECT datconnlimit = 0 FROM pg_database WHERE datname = $1", &[&name]).await?.get(0) {
+        if is_incomplete {
+            told.extend(incomplete::explain(&[name]));
+        } else if is_closed {
             session.execute(&render_limits(once((name, last_limit(&session).await?)))).await?;
             tracing::warn!(database = name, "the restored database followed another server, and may lack rows");
             told.push(format!("the database {name} followed another server in a migration: it has only the rows that had arrived, and its sequences \

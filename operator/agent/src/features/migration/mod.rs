@@ -14,6 +14,7 @@ mod end;
 mod follow;
 mod hand_over;
 mod hosted;
+mod incomplete;
 mod proof;
 mod report;
 mod schema;

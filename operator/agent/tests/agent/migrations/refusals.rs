@@ -84,8 +84,13 @@ async fn a_table_that_fails_is_named_and_can_be_corrected_or_given_up() {
         assert_eq!(server.try_as_client("SET pgherd.migration_guard = off; ALTER TABLE one DROP CONSTRAINT picky"), "");
     }
     repeat(&own, &request, |report| !names(report, "one") && names(report, "two")).await;
-    reach(&own, &source, MigrationGoal::Apart, MigrationPhase::Cancelled).await;
+    let giving_up = MigrationRequest { goal: MigrationGoal::Apart, ..request };
+    let ended = await_report(&own, &giving_up, |report| report.phase == MigrationPhase::Cancelled).await;
     assert_eq!(source.instance.psql("app", INSTALLED).await, "");
+    assert_eq!(own.limit().await, "0", "clients must not find a database that lacks the rows of a table");
+    let (_, opening) = ended.message.as_deref().unwrap().rsplit_once(": ").unwrap();
+    own.app.execute(opening).await.unwrap();
+    assert_eq!(own.limit().await, "-1");
     tokio::join!(source.instance.terminate(), own.instance.terminate());
 }
 
