@@ -343,8 +343,8 @@ reasons! {
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "images.md#if-the-new-image-sorts-text-differently";
     ReindexNeeded => NeedsYou, "an index or a partition does not fit the image's sort order or the processor, and pgherd can't repair it",
         "remove the cause that the message names, such as duplicate rows, and then run `REINDEX INDEX CONCURRENTLY NAME`", "images.md#what-pgherd-cant-repair";
-    DatabaseDropped => NeedsYou, "the application's database was dropped",
-        "find the drop in this list, and undo it before the primary restarts: `kubectl pgherd look CLUSTER`", "troubleshoot.md#the-applications-database-is-gone";
+    DatabaseDropped => NeedsYou, "a declared database was dropped, and pgherd does not create it again",
+        "run the command in the message to go on with an empty database. Otherwise find the drop in this list, and undo it: `kubectl pgherd look CLUSTER`", "troubleshoot.md#the-applications-database-is-gone";
     SessionRefused => NeedsYou, "PostgreSQL refuses pgherd's own session",
         "a primary repairs the role and the database `postgres` by itself, but a standby needs the repair on its source. If the word stays, read why: `kubectl logs POD -c postgres`", "troubleshoot.md#postgresql-refuses-pgherd";
     ConnectionsTaken => NeedsYou, "all connections of an instance are taken, so it refuses new clients",

@@ -77,10 +77,14 @@ async fn the_applications_dropped_database_comes_back_with_every_row() -> Result
         begin_with_rows(&cluster, &manifests::backup_to_store()).await?;
         take_backup(client, namespace, "first", "c").await?;
         psql(namespace, "c-0", "postgres", "DROP DATABASE app WITH (FORCE)").await?;
-        claim(psql(namespace, "c-0", "app", "SELECT").await.is_err(), || "the database is still there".to_owned())?;
+        kubectl(namespace, &["delete", "pod/c-0"]).await?;
 
         let advice = Advice::read(&cluster, "DatabaseDropped", "kubectl pgherd look c").await?;
         advice.expect_cause("app").await?;
+        cluster.wait_ready(1).await?;
+        claim(psql(namespace, "c-0", "app", "SELECT").await.is_err(), || {
+            "the new pod has created it again".to_owned()
+        })?;
         advice.follow(&["--undo", "last", "--yes"]).await?;
         expect_writes(&cluster).await
     })

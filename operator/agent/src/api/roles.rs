@@ -22,6 +22,7 @@ use pgherd_core::postgres::{
 use self::record::Stored;
 use crate::{
     postgres::{
+        declared_databases::change_record,
         requirement::Requirement,
         roles::{has_role, put_role, render_is_powerful},
         sort_order::list_databases,
@@ -56,6 +57,8 @@ enum Refusal {
     Rule(String),
     #[error("{0}")]
     ForeignRole(String),
+    #[error("{0}")]
+    DatabaseGone(String),
     #[error("the extension \"{0}\" waits until every instance has the files of spec.postgresql.extensionImages")]
     ExtensionHeld(String),
     #[error(transparent)]
@@ -88,6 +91,11 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
         && let Err(error) = record::note_older_roles(&session).await
     {
         tracing::warn!(%error, "failed to note which roles have rights already");
+    }
+    if let Some(witness) = &request.witness {
+        let owned = request.roles.iter().flat_map(|role| &role.databases).filter(|it| it.access == Access::Owner);
+        let names = Vec::from_iter(owned.map(|database| database.name.as_str()));
+        change_record(&session, |record| record.keep_declared(&witness.into(), &names)).await?;
     }
     tenants::close_databases(&session, &sessions).await?;
     replaced.extend(grant_declared(&session, &sessions, &mut report).await);
@@ -247,6 +255,7 @@ async fn drop_role(session: &Session, sessions: &Sessions<'_>, role: &str) -> Re
         );
         return Err(Refusal::Rule(message));
     }
+    change_record(session, |record| record.forget_owner(role)).await?;
     let owned = "SELECT datname::text FROM pg_database WHERE pg_get_userbyid(datdba) = $1";
     for row in session.query(owned, &[&role]).await? {
         let database: String = row.get(0);

@@ -6,8 +6,11 @@ use std::{fs, io, path::PathBuf};
 use pgherd_core::{
     agent_api::{InstanceConfig, POOLER_ROLE, REPLICATION_ROLE},
     postgres::{
-        quote::{quote_identifier, quote_literal},
-        roles::{OWN_ROLES, RoleAttributes, WantedRole, is_reserved_database, is_superuser, render_role, why_reserved},
+        quote::quote_literal,
+        roles::{
+            OWN_ROLES, RoleAttributes, WantedDatabase, WantedRole, databases::Declarer, is_reserved_database,
+            is_superuser, render_role, why_reserved,
+        },
         session_settings::settings_of_role,
     },
     text_file::{UnusablePassword, decode_password},
@@ -15,6 +18,7 @@ use pgherd_core::{
 use tokio_postgres::Row;
 
 use super::{
+    declared_databases::{change_record, ensure_database},
     requirement::{Requirement, meet_all},
     sql::{SUPERUSER, Session, SqlError},
     verifier::choose_verifier,
@@ -204,10 +208,9 @@ pub async fn ensure_replication_role(session: &Session) -> Result<(), RolesError
     Ok(meet_all(session, &requirements).await?)
 }
 
-/// Makes the application's role and database if they are not there and sets the password by a verifier that is computed
+/// Makes the application's role if it is not there, and its database if that is new. It sets the password by a verifier that is computed
 /// here, so that no log, statistic or trace of the server ever holds the password.
 pub async fn ensure_app(session: &Session, layout: &Layout, app: &AppCredentials) -> Result<(), RolesError> {
-    let role = quote_identifier(&app.username);
     let attributes = RoleAttributes { login: Some(true), ..RoleAttributes::default() };
     session.execute("SET synchronous_commit = local").await?;
     if put_role(session, &WantedRole { attributes, ..app.role() }).await?
@@ -215,10 +218,10 @@ pub async fn ensure_app(session: &Session, layout: &Layout, app: &AppCredentials
     {
         tracing::warn!(%error, "failed to note for an Event that the application's password was replaced");
     }
-    if !exists(session, "SELECT 1 FROM pg_database WHERE datname = $1", &app.dbname).await? {
-        session.execute(&format!("CREATE DATABASE {} OWNER {role}", quote_identifier(&app.dbname))).await?;
-    }
-    Ok(())
+    change_record(session, |record| record.keep_declared(&Declarer::Secret, &[&app.dbname])).await?;
+    // The health check reports a database that stays gone.
+    let database = WantedDatabase { name: app.dbname.clone(), ..WantedDatabase::default() };
+    Ok(ensure_database(session, Declarer::Secret, &app.username, &database).await.map(drop)?)
 }
 
 /// Whether [`ensure_app`] has replaced a password since this was asked last.
@@ -271,7 +274,7 @@ async fn find_changes(session: &Session, role: &WantedRole, stored: &Row) -> Res
 
 /// Whether there is a role of this name.
 pub(crate) async fn has_role(session: &Session, name: &str) -> Result<bool, SqlError> {
-    exists(session, "SELECT 1 FROM pg_roles WHERE rolname = $1", name).await
+    Ok(!session.query("SELECT 1 FROM pg_roles WHERE rolname = $1", &[&name]).await?.is_empty())
 }
 
 /// The condition in SQL that `role`, an expression, has special rights or is a member of a role that has. The owner of the session's database is
@@ -283,8 +286,4 @@ pub(crate) fn render_is_powerful(role: &str) -> String {
          AND pg_has_role({role}, power.oid, 'MEMBER'))",
         OWN_ROLES.map(quote_literal).join(", ")
     )
-}
-
-async fn exists(session: &Session, query: &str, name: &str) -> Result<bool, SqlError> {
-    Ok(!session.query(query, &[&name]).await?.is_empty())
 }

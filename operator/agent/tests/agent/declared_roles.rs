@@ -1,6 +1,7 @@
 //! Roles and databases that a spec declares are made as it says, by a real server; what an ordinary role may not have is refused.
 
 mod client_ca;
+mod dropped;
 mod problems;
 mod revoked;
 mod revoked_access;

@@ -111,9 +111,12 @@ pub struct Health {
     /// While it is too full to start: its largest folders with their sizes, for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_usage: Option<String>,
-    /// On a primary: the name of the application's database, if that database does not exist.
+    /// On a primary: a database that the application's Secret or `spec.roles` declares, and that was dropped.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dropped_database: Option<String>,
+    /// What the user can do about that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dropped_database_advice: Option<String>,
     /// In a temporary copy: the running cluster is reading it, so it must not expire yet.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_being_read: bool,

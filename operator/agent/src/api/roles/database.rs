@@ -3,8 +3,9 @@
 use pgherd_core::postgres::{
     quote::quote_identifier,
     roles::{
-        Access, Lack, RoleProblem, RolesReport, WantedDatabase, WantedExtension, WantedRole, is_reserved_database,
-        is_superuser, render_database, render_database_settings, render_extension, render_schema,
+        Access, Lack, RoleProblem, RolesReport, WantedDatabase, WantedExtension, WantedRole,
+        databases::{Declarer, Missing},
+        is_reserved_database, is_superuser, render_database, render_database_settings, render_extension, render_schema,
     },
 };
 
@@ -17,6 +18,7 @@ use super::{
     tenants::{close_databases, refuse_foreign_database},
 };
 use crate::postgres::{
+    declared_databases::{ensure_database, explain_gone},
     extensions::list_images,
     sql::{Session, SqlError},
 };
@@ -36,7 +38,9 @@ pub(super) async fn apply_database(
 ) -> Vec<RoleProblem> {
     let name = &database.name;
     if let Err(refusal) = make_database(session, sessions, (role, stored), database, report).await {
-        return vec![describe(&role.name, Lack::Database(name.clone()), &refusal)];
+        // The connection Secret stays as it is, because the database may be back in a moment.
+        let lacks = if matches!(refusal, Refusal::DatabaseGone(_)) { Lack::Part } else { Lack::Database(name.clone()) };
+        return vec![describe(&role.name, lacks, &refusal)];
     }
     let mut refusals = fill_database(sessions, role, database).await.unwrap_or_else(|error| vec![error.into()]);
     let mut problems = Vec::new();
@@ -75,13 +79,17 @@ async fn make_database(
         let owner = owner.ok_or_else(|| Refusal::Rule(format!("the database \"{name}\" does not exist yet")))?;
         return let_in(&sessions.open(name).await?, role, (database, &owner), stored, report).await;
     }
-    match owner {
-        None => {
-            session.execute(&render_database(&role.name, database)).await?;
-            close_databases(session, sessions).await?;
+    if let Some(owner) = owner.filter(|owner| *owner != role.name) {
+        return Err(Refusal::Rule(explain_other_owner(name, &owner, &role.name)));
+    }
+    let declarer = sessions.request.witness.as_ref().map_or(Declarer::Spec, Declarer::from);
+    match ensure_database(session, declarer, &role.name, database).await? {
+        None => {}
+        Some(Missing::Create) => close_databases(session, sessions).await?,
+        Some(Missing::StaysGone) => {
+            let creation = render_database(&role.name, database);
+            return Err(Refusal::DatabaseGone(explain_gone(&sessions.agent.config(), name, &creation)));
         }
-        Some(owner) if owner == role.name => {}
-        Some(owner) => return Err(Refusal::Rule(explain_other_owner(name, &owner, &role.name))),
     }
     if let Some(statement) = render_database_settings(database)
         && session.query(HAS_LIMIT, &[name, &database.connection_limit]).await?.is_empty()
@@ -105,9 +113,10 @@ pub(super) fn explain_other_owner(database: &str, owner: &str, role: &str) -> St
     )
 }
 
-/// A migration keeps clients out of the follower by the connection limit.
+/// A migration keeps clients out of the follower by the connection limit, and also out of a copy that it has not completed.
 async fn is_closed_for_migration(session: &Session) -> Result<bool, SqlError> {
-    let query = "SELECT FROM pg_database, pg_publication WHERE datname = current_database() AND datconnlimit = 0 AND pubname = 'pgherd_migration'";
+    let query = "SELECT FROM pg_database WHERE datname = current_database() AND datconnlimit = 0 \
+        AND (current_setting('pgherd.incomplete_copy', true) = 'on' OR EXISTS (SELECT FROM pg_publication WHERE pubname = 'pgherd_migration'))";
     Ok(!session.query(query, &[]).await?.is_empty())
 }
 

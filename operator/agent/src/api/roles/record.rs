@@ -1,23 +1,19 @@
-//! Keeps each declared role's [`RoleRecord`] as a setting of that role in the database `postgres`.
-//!
-//! Only a superuser can change such a setting. It survives a major upgrade, goes with a dropped role, and is in no publication. A record
-//! is written before a grant and after a revocation, so a crash or a failover in between loses neither.
+//! Keeps each declared role's [`RoleRecord`] as a setting of that role. A record is written before a grant and after a revocation, so a
+//! crash or a failover in between loses neither.
 
 use std::collections::BTreeSet;
 
 use pgherd_core::{
     agent_api::REPLICATION_ROLE,
-    postgres::{
-        quote::{quote_identifier, quote_literal},
-        roles::{
-            OWN_ROLES, WantedRole, is_superuser,
-            record::{AccessRecord, Level, Right, RoleRecord, Witness},
-        },
+    postgres::roles::{
+        OWN_ROLES, WantedRole, is_superuser,
+        record::{AccessRecord, Level, Right, RoleRecord, Witness},
     },
 };
 use tokio_postgres::Row;
 
 use crate::postgres::{
+    role_settings::{CLUSTER_RECORDS, SETTINGS, read_setting, write_setting},
     roles::render_is_powerful,
     sql::{Session, SqlError},
 };
@@ -26,9 +22,6 @@ const RECORD: &str = "pgherd_roles.declared";
 /// A setting of the replication role. It has the OIDs of the roles that had rights before the first record was written.
 const OLDER_ROLES: &str = "pgherd_roles.older";
 
-/// The roles that have the setting `$1`, with its value.
-const SETTINGS: &str = "SELECT rolname::text, option_value FROM pg_db_role_setting JOIN pg_roles r ON r.oid = setrole \
-    JOIN pg_database d ON d.oid = setdatabase, pg_options_to_table(setconfig) WHERE datname = 'postgres' AND option_name = $1";
 /// The rights of the role `r`. A membership is plain if a superuser has granted it, and without the right to grant it further.
 const RIGHTS: &str = "pg_roles r, LATERAL ( \
       SELECT keyword, NULL::oid, true FROM (VALUES ('LOGIN', rolcanlogin), ('SUPERUSER', rolsuper), ('CREATEDB', rolcreatedb), \
@@ -125,9 +118,7 @@ impl Stored {
 
 /// Notes once which roles have rights whose origin nobody knows, as after an upgrade from a release without records.
 pub(super) async fn note_older_roles(session: &Session) -> Result<(), SqlError> {
-    // PostgreSQL fails one of two transactions that write the same setting.
-    static NOTING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
-    let _alone = NOTING.lock().await;
+    let _alone = CLUSTER_RECORDS.lock().await;
     if read_setting(session, OLDER_ROLES, REPLICATION_ROLE).await?.is_some() {
         return Ok(());
     }
@@ -154,14 +145,4 @@ fn parse(role: &str, text: &str) -> Option<RoleRecord> {
     let warn =
         |error: &serde_json::Error| tracing::warn!(role, %error, "failed to read the record of a role's declaration");
     serde_json::from_str(text).inspect_err(warn).ok()
-}
-
-async fn read_setting(session: &Session, name: &str, role: &str) -> Result<Option<String>, SqlError> {
-    let rows = session.query(&format!("{SETTINGS} AND rolname = $2"), &[&name, &role]).await?;
-    Ok(rows.first().map(|row| row.get(1)))
-}
-
-async fn write_setting(session: &Session, name: &str, role: &str, value: &str) -> Result<(), SqlError> {
-    let (role, value) = (quote_identifier(role), quote_literal(value));
-    session.execute(&format!("ALTER ROLE {role} IN DATABASE postgres SET {name} = {value}")).await
 }

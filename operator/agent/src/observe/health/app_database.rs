@@ -1,13 +1,15 @@
-//! Reports on the primary that the application's database was dropped. It does not create that database, because an undo of the drop
-//! needs the name.
+//! Reports on the primary that a database was dropped which the application's Secret or `spec.roles` declares.
 
-use pgherd_core::agent_api::Phase;
+use pgherd_core::{
+    agent_api::Phase,
+    postgres::roles::databases::{Declarer, KnownDatabase},
+};
 
 use super::{TIMEOUT, await_next_check};
 use crate::{
     postgres::{
-        roles::{RolesError, WantedRoles},
-        sql::Session,
+        declared_databases::{explain_gone, read_record},
+        sql::{Session, SqlError},
     },
     state::agent::Agent,
 };
@@ -19,20 +21,25 @@ pub(super) async fn keep_reporting(agent: &Agent) {
         let found =
             if status.phase == Phase::Primary && status.is_primary { find_dropped(agent).await } else { Ok(None) };
         match found {
-            Ok(dropped) => agent.board.update(|status| status.health.dropped_database = dropped),
-            Err(error) => tracing::warn!(%error, "failed to check the application's database"),
+            Ok(dropped) => agent.board.update(|status| {
+                let explain = |known: &KnownDatabase| explain_gone(&agent.config(), &known.name, &known.creation);
+                status.health.dropped_database_advice = dropped.as_ref().map(explain);
+                status.health.dropped_database = dropped.map(|known| known.name);
+            }),
+            Err(error) => tracing::warn!(%error, "failed to check the declared databases"),
         }
         let is_dropped = agent.board.status().health.dropped_database.is_some();
         await_next_check(agent, &agent.server.postgres.log().clues.missing_database, is_dropped).await;
     }
 }
 
-async fn find_dropped(agent: &Agent) -> Result<Option<String>, RolesError> {
-    let wanted = WantedRoles::read(&agent.layout, &agent.config())?;
-    // A name that is new in the Secret has yet to get its database.
-    let was_created = agent.server.roles_are_applied(agent.server.postgres.generation(), &wanted);
-    let Some(app) = wanted.app.filter(|_| was_created) else { return Ok(None) };
+/// A PostgresRole reports its own databases.
+async fn find_dropped(agent: &Agent) -> Result<Option<KnownDatabase>, SqlError> {
     let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
-    let rows = session.query("SELECT 1 FROM pg_database WHERE datname = $1", &[&app.dbname]).await?;
-    Ok(rows.is_empty().then_some(app.dbname))
+    let (record, present) =
+        (read_record(&session).await?, session.list("SELECT datname::text FROM pg_database").await?);
+    let is_dropped = |known: &KnownDatabase| {
+        matches!(known.declarer, Declarer::Secret | Declarer::Spec) && !present.contains(&known.name)
+    };
+    Ok(record.0.into_iter().find(is_dropped))
 }

@@ -1,5 +1,6 @@
 //! Roles and databases as the operator wants them, and the statements that bring them about. Pure: the agent of the primary runs them.
 
+pub mod databases;
 pub mod record;
 mod statements;
 pub mod tenants;

@@ -11,11 +11,11 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
         return Some(refusal);
     }
     let primary = input.holder_status().filter(|status| status.is_primary);
-    if let Some(name) = primary.and_then(|primary| primary.health.dropped_database.as_ref()) {
-        let message = format!(
-            "the application's database {name:?} was dropped. kubectl pgherd look finds the drop, and can undo it. The next restart or \
-             failover creates an empty database of this name"
-        );
+    if let Some(health) = primary.map(|primary| &primary.health)
+        && let Some(name) = &health.dropped_database
+    {
+        let advice = health.dropped_database_advice.as_deref().map(|advice| advice.trim_end().to_owned());
+        let message = advice.unwrap_or_else(|| format!("the database {name:?} was dropped"));
         return Some(Draft::new(ACCESSIBLE, Status::False, Reason::DatabaseDropped, message));
     }
     if let Some(error) = primary.and_then(|primary| primary.health.housekeeping_error.as_ref()) {
