@@ -64,6 +64,14 @@ pub(super) fn convert(source: &Source, all: &[Source], spec: &mut Value, name: &
         set(&mut new, "retention.keepFor", retention.take_text().map(convert_retention));
         objects.push(schedule.build_object("BackupSchedule", &object, new));
     }
+    // The automatic schedule would keep another window than the one that the user has chosen.
+    if objects.is_empty()
+        && spec.get("backup").is_some()
+        && let Some(policy) = retention.take_text()
+    {
+        let new = json!({"clusterRef": {"name": name}, "schedule": "@daily", "retention": {"keepFor": convert_retention(policy)}});
+        objects.push(source.build_object("BackupSchedule", &format!("{name}-daily"), new));
+    }
     objects
 }
 

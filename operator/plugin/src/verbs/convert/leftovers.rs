@@ -103,7 +103,7 @@ const ADVICE: &[(&str, &str)] = &[
     ("template.spec.nodeSelector", POOLER_PLACEMENT),
     ("template.spec.tolerations", POOLER_PLACEMENT),
     ("template.spec.topologySpreadConstraints", POOLER_PLACEMENT),
-    (".retentionPolicy", "Add a BackupSchedule with retention.keepFor, or no backup is made or deleted."),
+    (".retentionPolicy", "Set backup.objectStore, and add a BackupSchedule with retention.keepFor."),
     (".encryption", "Turn on the bucket's default encryption, or set backup.encryption."),
     (".disablePassword", "Set passwordPolicy: External, or pgherd gives the role a password."),
     (".comment", USE_SQL),

@@ -50,6 +50,16 @@ fn defaults_and_units_that_differ_are_written_out() {
 }
 
 #[test]
+fn a_retention_policy_without_a_scheduled_backup_becomes_a_daily_schedule() {
+    let store = json!({"destinationPath": "s3://backups/", "endpointURL": "https://minio:9000"});
+    let convert = |backup: Value| convert_spec(json!({"backup": backup}), &[], Start::Empty);
+    let conversion = convert(json!({"barmanObjectStore": store, "retentionPolicy": "30d"}));
+    let expected = json!({"clusterRef": {"name": "shop-pg"}, "schedule": "@daily", "retention": {"keepFor": "30d"}});
+    assert_eq!((&conversion.objects[1]["spec"], list_open_fields(&conversion)), (&expected, Vec::new()));
+    assert_eq!(convert(json!({"barmanObjectStore": store})).objects.len(), 1, "the automatic schedule is enough");
+}
+
+#[test]
 fn a_field_that_is_not_translated_is_named_without_its_value() {
     for (document, path, value, reported) in [
         (0, "spec.storage.future", json!({"key": "hidden"}), "spec.storage.future.key"),
