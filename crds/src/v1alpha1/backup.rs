@@ -44,7 +44,7 @@ pub struct BackupSpec {
     /// Which instance is read. Default: `PreferReplica`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<BackupTarget>,
-    /// Stores only what has changed since the cluster's newest backup. This needs PostgreSQL 17.12, 18.7 or later, and
+    /// Stores only what has changed since the cluster's newest backup. This needs PostgreSQL 17.13, 18.8, 19.1 or later, and
     /// the parameter `summarize_wal`. If it is not possible, the backup is a full one, and `status.fullReason` says
     /// why. Default: a full backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -55,17 +55,17 @@ pub struct BackupSpec {
     /// What becomes of the data in the store when this object is deleted. Default: `Retain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_policy: Option<DeletionPolicy>,
-    /// Which WAL stays in the store once this backup is older than all that a schedule's retention keeps. Default: `All`.
+    /// Which WAL stays in the store once this backup is older than all that a schedule's retention keeps. Default: `Own`
+    /// for a backup that a user has made with pgherd 0.13.0 or later, and `All` for any other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wal_retention: Option<WalRetention>,
 }
 
 /// Which WAL a backup keeps in the store. `All`: all WAL since its start, so it can be recovered to any later time, and the archive grows
 /// as long as the backup exists. `Own`: only the WAL from its start to its end, so it can be restored only to its end.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum WalRetention {
     /// All WAL since its start.
-    #[default]
     All,
     /// The WAL from its start to its end.
     Own,

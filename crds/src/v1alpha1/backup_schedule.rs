@@ -54,7 +54,7 @@ pub struct BackupScheduleSpec {
     /// Which instance is read. Default: `PreferReplica`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<BackupTarget>,
-    /// Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later). pgherd then turns the parameter summarize_wal on, unless you have set it. Default:
+    /// Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.13, 18.8, 19.1 and later). pgherd then turns the parameter summarize_wal on, unless you have set it. Default:
     /// full backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub incremental: Option<Incremental>,

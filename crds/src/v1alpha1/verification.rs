@@ -60,6 +60,9 @@ pub struct VerificationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub last_success_time: Option<String>,
+    /// The id of the backup that was last found good. The retention of the automatic schedule keeps it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_success_backup_id: Option<String>,
     /// When the next one is due, if there is a backup, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
@@ -86,7 +89,7 @@ pub struct BackupVerification {
     pub duration: String,
     /// Files that were checked against the manifest.
     pub files: i64,
-    /// The position up to which WAL was replayed.
+    /// The position up to which WAL was replayed. It is empty if the backup was only read back.
     pub replayed_lsn: String,
     /// What pg_amcheck said: `Passed`, or why it did not run.
     pub amcheck: String,

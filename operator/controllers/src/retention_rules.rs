@@ -81,7 +81,7 @@ pub fn is_extra(backup: &Backup) -> bool {
 }
 
 /// The name of the schedule that deletes the backups which no schedule made: the one with the longest window, which may have no other backup to begin with.
-/// It is never the automatic schedule, because nobody has asked that one to delete anything.
+/// It is never the automatic schedule, which deletes only what pgherd has made by itself.
 #[must_use]
 pub fn choose_heir(schedules: &[Arc<BackupSchedule>]) -> Option<String> {
     let ranked = schedules.iter().filter(|schedule| !is_automatic(schedule)).filter_map(|schedule| {
@@ -101,7 +101,7 @@ pub fn would_keep(backup: &Backup, all: &[Arc<Backup>], schedules: &[Arc<BackupS
     let keeper = match find_maker(backup) {
         Maker::Schedule { name } => Some(name),
         Maker::Automatic { name } => choose_heir(schedules).or(Some(name)),
-        Maker::Operator => choose_heir(schedules),
+        Maker::Operator => choose_heir(schedules).or(Some(names::automatic_schedule(&backup.spec.cluster_ref.name))),
         Maker::User | Maker::Unknown => None,
     };
     let schedule = schedules.iter().find(|schedule| schedule.metadata.name == keeper);

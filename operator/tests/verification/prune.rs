@@ -152,7 +152,7 @@ async fn without_backup_objects_retention_deletes_only_what_the_store_proves_to_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_automatic_schedule_deletes_only_its_own_backups_and_wal_and_its_successor_inherits_them() {
+async fn the_automatic_schedule_deletes_only_pgherds_own_backups_and_wal_and_its_successor_inherits_them() {
     let dir = workspace();
     let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
     let store = minio.store().await;
@@ -183,12 +183,48 @@ async fn the_automatic_schedule_deletes_only_its_own_backups_and_wal_and_its_suc
 
     let (manual, extra) = (make(Maker::User).await.0, make(Maker::Operator).await.0);
     let third = make(automatic()).await.0;
-    assert_eq!(prune(&run, Timestamp::now()).await.unwrap().deleted, [second]);
+    assert_eq!(prune(&run, Timestamp::now()).await.unwrap().deleted, [second, extra]);
 
     let nightly = make(schedule("nightly")).await.0;
     let objects = [(Maker::User, &manual), (schedule("nightly"), &nightly)];
-    assert_eq!(run_nightly(&location, Timestamp::UNIX_EPOCH, &objects).await.deleted, [extra, third]);
+    assert_eq!(run_nightly(&location, Timestamp::UNIX_EPOCH, &objects).await.deleted, [third]);
     assert!(!has(&old_wal).await, "a schedule of the user's deletes all WAL that no backup needs");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn under_the_automatic_schedule_a_backup_by_hand_stays_and_holds_later_wal_only_if_that_was_promised() {
+    let dir = workspace();
+    let (server, minio) = (Postgres::create(dir.path(), "primary", 1), Server::start_plain(dir.path()).await);
+    let store = minio.store().await;
+    let name = "c-automatic".to_owned();
+    // A record with `keeps_all_wal` is also what each earlier release has written.
+    for (case, keeps_all_wal, is_asked_later, holds) in
+        [("new", false, false, false), ("promised", true, false, true), ("patched", false, true, true)]
+    {
+        let make = async |made_by| {
+            let place = ClusterLocation { cluster: case.to_owned(), ..minio.location() };
+            let options = BackupOptions { made_by, keeps_all_wal, ..BackupOptions::new(server.connect(), place) };
+            let made = run_backup(options, watch::Sender::default(), CancellationToken::new()).await.unwrap();
+            let wal = archive(&server, &store, &made.location).await.pop().unwrap();
+            (made.record.id, made.location.wal_key(&wal), made.location)
+        };
+        // An upgraded cluster has a first backup from before its automatic schedule.
+        let (first, first_wal, location) = make(Maker::Operator).await;
+        let manual = make(Maker::User).await.0;
+        let (second, second_wal, _) = make(Maker::Automatic { name: name.clone() }).await;
+        make(Maker::Automatic { name: name.clone() }).await;
+        let all_wal = Vec::from_iter(is_asked_later.then(|| manual.clone()));
+        let own = ScheduleConfig { name: name.clone(), is_automatic: true, all_wal, ..ScheduleConfig::default() };
+        let done = prune(&PruneJobConfig { schedule: Some(own), ..config(&location, Some(1)) }, Timestamp::now())
+            .await
+            .unwrap();
+        assert_eq!(
+            (done.deleted, done.held_wal.map(|held| held.oldest)),
+            (vec![first, second], holds.then_some(manual))
+        );
+        let has = async |key: &str| store.head(key).await.unwrap().is_some();
+        assert_eq!([has(&first_wal).await, has(&second_wal).await], [false, holds], "{case}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -18,8 +18,8 @@ pub struct BackupConfig {
     /// The object store.
     pub object_store: ObjectStore,
     /// Whether the cluster gets the BackupSchedule `<cluster>-automatic` while no other schedule names it. That schedule
-    /// runs daily and keeps 14 days. The first backup is made in either case. Default: true, but false for a cluster
-    /// that was created before pgherd 0.12.0.
+    /// runs daily, keeps 14 days, and reads its newest backup back once a week. The first backup is made in either case.
+    /// Default: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub automatic: Option<bool>,
     /// Encrypts backups and WAL with age before they leave the pods. Objects that are already in the store stay as they

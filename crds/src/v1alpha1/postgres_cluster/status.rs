@@ -154,9 +154,6 @@ pub struct PostgresClusterStatus {
     /// What can be restored from the object store; absent without one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<RestorableStatus>,
-    /// The default of `spec.backup.automatic` for this cluster. Absent means false.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub automatic_backups_by_default: bool,
     /// The BackupSchedule that the condition `SchedulesHealthy` is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unhealthy_schedule: Option<String>,

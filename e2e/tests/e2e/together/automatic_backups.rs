@@ -1,7 +1,7 @@
 //! A store is enough for backups: a cluster gets its first one by itself, and a daily schedule until it has one of the user's.
 
-use kube::ResourceExt;
-use pgherd_crds::names::keys;
+use kube::{Api, ResourceExt};
+use pgherd_crds::{Backup, names::keys};
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
@@ -11,6 +11,7 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
+use super::verification::damage;
 use crate::{
     checks::{claim, take_backup, wait_first_backup},
     in_namespace, manifests,
@@ -51,29 +52,33 @@ async fn a_new_cluster_has_a_daily_schedule_until_the_user_replaces_it_or_turns_
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn a_cluster_from_an_earlier_release_gets_its_first_backup_and_the_schedule_only_on_request() -> Result<()> {
-    in_namespace("e2e-automatic-earlier", async |client, namespace| {
-        apply(namespace, &manifests::no_backups("shop")).await?;
+async fn the_automatic_schedule_finds_damage_inside_a_backup_without_a_volume() -> Result<()> {
+    in_namespace("e2e-automatic-damage", async |client, namespace| {
         apply(namespace, &manifests::cluster("shop", 1, &manifests::backup_to_store())).await?;
         let cluster = Cluster::new(client, namespace, "shop");
-        cluster.wait_ready(1).await?;
-        // An earlier release leaves a status without this field. The operator may write it back once, from a status that it had read.
-        let earlier = json!({"status": {"automaticBackupsByDefault": null}}).to_string();
-        until("the status to be that of an earlier release", TIMEOUT, async || {
-            kubectl(namespace, &["patch", "pgc/shop", "--subresource=status", "--type=merge", "-p", &earlier]).await?;
-            let generation = cluster.object().await?.metadata.generation;
-            cluster.patch(json!({"spec": {"backup": {"parallelism": generation}}})).await?;
-            let is_new = cluster.wait_ready(1).await?.automatic_backups_by_default;
-            Ok(if is_new { Polled::NotYet("the field is back".to_owned()) } else { Polled::Done(()) })
-        })
-        .await?;
-
-        kubectl(namespace, &["delete", "pgbs", "--all"]).await?;
         let first = wait_first_backup(&cluster).await?;
-        claim(!first.labels().contains_key(keys::SCHEDULE), || format!("its labels are {:?}", first.labels()))?;
-        wait_schedules(namespace, "").await?;
-        cluster.patch(json!({"spec": {"backup": {"automatic": true}}})).await?;
-        wait_schedules(namespace, "shop-automatic:14d").await
+        kubectl(namespace, &["wait", "pgbs/shop-automatic", "--for=condition=Verified", "--timeout=3m"]).await?;
+        let read =
+            async |path: &str| kubectl(namespace, &["get", "pgbs/shop-automatic", &format!("-ojsonpath={path}")]).await;
+        let (passed, id) =
+            (read("{.status.verification.lastSuccessBackupId}").await?, first.status.and_then(|it| it.id));
+        claim(Some(&passed) == id.as_ref(), || format!("{passed} has passed, and the backup is {id:?}"))?;
+        let volumes = kubectl(namespace, &["get", "jobs", "-ojsonpath={..volumes[*].ephemeral}"]).await?;
+        claim(volumes.is_empty(), || format!("a Job has a volume: {volumes}"))?;
+        let attention = cluster.wait_ready(1).await?.attention;
+        claim(attention.is_none(), || format!("{attention:?} needs attention"))?;
+
+        let labels =
+            format!("{{name: second, labels: {{{}: shop-automatic, {}: 'true'}}}}", keys::SCHEDULE, keys::AUTOMATIC);
+        apply(namespace, &manifests::backup("second", "shop").replace("{name: second}", &labels)).await?;
+        kubectl(namespace, &["wait", "pgb/second", "--for=jsonpath={.status.pitrReady}=true", "--timeout=3m"]).await?;
+        damage(namespace, "shop", &Api::<Backup>::namespaced(client.clone(), namespace).get("second").await?).await?;
+        let job = read("{.status.verification.job}").await?;
+        kubectl(namespace, &["annotate", "pgbs/shop-automatic", &format!("{}={job}", keys::RETRY)]).await?;
+        kubectl(namespace, &["wait", "pgb/second", "--for=jsonpath={.status.restorable}=false", "--timeout=3m"])
+            .await?;
+        let kept = read("{.status.verification.lastSuccessBackupId}").await?;
+        claim(kept == passed, || format!("retention keeps {kept} instead of {passed}"))
     })
     .await
 }

@@ -58,7 +58,7 @@ async fn a_good_backup_is_verified_and_a_damaged_one_is_named() -> Result<()> {
 
         // Eight bytes of the data.
         kubectl(namespace, &["delete", "pgbs/s"]).await?;
-        damage(namespace, &backup).await?;
+        damage(namespace, "c", &backup).await?;
         verify(namespace, "select true").await?;
         let bad = until("the damage to be found", TIMEOUT, async || {
             let backup: Backup = Api::namespaced(client.clone(), namespace).get("b").await?;
@@ -98,7 +98,7 @@ fn said(backup: &Backup) -> String {
     found.map(|condition| format!("{}: {}", condition.reason, condition.message)).unwrap_or_default()
 }
 
-async fn damage(namespace: &str, backup: &Backup) -> Result<()> {
+pub(super) async fn damage(namespace: &str, cluster: &str, backup: &Backup) -> Result<()> {
     let destination = backup.status.as_ref().and_then(|status| status.destination.clone());
     let destination = destination.ok_or("the backup has no destination")?;
     let folder = destination.strip_prefix("s3://").ok_or("the destination is no s3 address")?.trim_end_matches('/');
@@ -106,5 +106,5 @@ async fn damage(namespace: &str, backup: &Backup) -> Result<()> {
         "KEY=store/{folder}/base.tar.zst.0000\nmc cat \"$KEY\" >/work/object\nHALF=$(( $(stat -c %s /work/object) / 2 ))\n\
          printf damaged. | dd of=/work/object bs=1 seek=$HALF conv=notrunc\nmc cp /work/object \"$KEY\""
     );
-    Toolbox::start(namespace, "c").await?.bash(&script).await.map(drop)
+    Toolbox::start(namespace, cluster).await?.bash(&script).await.map(drop)
 }

@@ -34,6 +34,7 @@ fn render_request(instance: &Instance, change: impl FnOnce(&mut LocalBackupReque
         max_level: Some(3),
         max_rate: None,
         made_by: Default::default(),
+        keeps_all_wal: false,
     };
     change(&mut request);
     serde_json::to_string(&request).unwrap()

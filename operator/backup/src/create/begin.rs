@@ -43,6 +43,7 @@ pub(crate) struct BackupIdentity {
     pub(super) parent: Option<ParentRecord>,
     pub(super) method: Option<String>,
     pub(super) made_by: Maker,
+    pub(super) own_wal_only: bool,
 }
 
 impl BackupIdentity {
@@ -94,6 +95,7 @@ impl Begun {
             parent: None,
             method: None,
             made_by: options.made_by.clone(),
+            own_wal_only: options.made_by.is_person() && !options.keeps_all_wal,
         };
         // The slot is there before the backup begins and goes with its connection: no WAL can vanish meanwhile.
         let mut slot = WalSlot::reserve(client, "pgherd_backup").await?;

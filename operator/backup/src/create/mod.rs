@@ -95,6 +95,8 @@ pub struct BackupOptions {
     pub owner: Option<BackupOwner>,
     /// Who makes it, for `backup.json`.
     pub made_by: Maker,
+    /// A backup by hand keeps all later WAL, and not only its own. See [`BackupRecord::own_wal_only`].
+    pub keeps_all_wal: bool,
     /// An incremental backup where that is possible; `None` for a full one.
     pub incremental: Option<IncrementalOptions>,
     /// The files of the data directory are read here, instead of having the server send them; `None` has it send them. An
@@ -122,6 +124,7 @@ impl BackupOptions {
             fast_checkpoint: true,
             owner: None,
             made_by: Maker::Unknown,
+            keeps_all_wal: false,
             incremental: None,
             local: None,
             retry_budget: LONG_RETRY_BUDGET,

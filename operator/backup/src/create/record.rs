@@ -52,6 +52,7 @@ pub(super) fn build_record(
         parent: identity.parent,
         method: identity.method,
         made_by: identity.made_by,
+        own_wal_only: identity.own_wal_only,
         checksum: None,
     };
     let mut encoded = Vec::new();

@@ -1,5 +1,5 @@
-//! `retention/_automatic.json` says where the first backup of the automatic schedule began. That schedule deletes no earlier WAL, because
-//! a backup that pgherd does not know may need it. The note outlives that first backup.
+//! `retention/_automatic.json` says where the oldest backup began whose WAL the automatic schedule may delete. That schedule deletes no
+//! earlier WAL, because a backup that pgherd does not know may need it. The note outlives that backup.
 
 use pgherd_core::{
     backup::record::{BackupRecord, ClusterLocation},
@@ -21,7 +21,7 @@ pub struct ArchivePosition {
     pub lsn: Lsn,
 }
 
-/// Where the schedule's own WAL begins. The first call notes the start of the oldest of its `own` backups. Until it has one, all WAL
+/// Where the schedule's own WAL begins: at the start of the oldest backup that has ever been among its `own`. Until it has one, all WAL
 /// comes before the result.
 ///
 /// # Errors
@@ -32,18 +32,19 @@ pub async fn settle_automatic_start<'a>(
     own: impl IntoIterator<Item = &'a BackupRecord>,
 ) -> Result<ArchivePosition, PruneError> {
     let key = ObjectKind::AutomaticStart.key(location);
-    match read(store, ObjectKind::AutomaticStart, &key).await {
-        Ok(Some(noted)) => return Ok(noted),
-        Ok(None) => {}
+    let noted = match read(store, ObjectKind::AutomaticStart, &key).await {
+        Ok(noted) => noted,
         Err(NoteError::Damaged(key, source)) => return Err(PruneError::DamagedMakers { key, source }),
         Err(NoteError::Vanished(key)) => return Err(StoreError::NoSuchObject(key).into()),
         Err(NoteError::Store(error)) => return Err(error.into()),
-    }
+    };
     let starts = own.into_iter().map(|backup| ArchivePosition { timeline: backup.timeline, lsn: backup.start_lsn });
-    let Some(first) = starts.min() else {
+    let Some(first) = starts.chain(noted).min() else {
         return Ok(ArchivePosition { timeline: TimelineId(u32::MAX), lsn: Lsn(u64::MAX) });
     };
     // In a full store this run makes room, and the next one writes the note.
-    put_unless_full(store, &key, render(&first)).await?;
+    if noted != Some(first) {
+        put_unless_full(store, &key, render(&first)).await?;
+    }
     Ok(first)
 }

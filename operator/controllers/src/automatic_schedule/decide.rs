@@ -27,9 +27,7 @@ pub(super) fn decide<'a>(cluster: &PostgresCluster, schedules: &'a [Arc<BackupSc
     }
     let status = cluster.status.as_ref()?;
     let existing = schedules.iter().find(|schedule| is_automatic(schedule));
-    // The schedule itself stands in for a status that was lost.
-    let by_default = status.automatic_backups_by_default || existing.is_some();
-    let is_on = cluster.spec.backup.as_ref().is_some_and(|backup| backup.automatic.unwrap_or(by_default));
+    let is_on = cluster.spec.backup.as_ref().is_some_and(|backup| backup.automatic != Some(false));
     let is_wanted = is_on && schedules.iter().all(|schedule| is_automatic(schedule));
     // Until the database is there, a schedule from the same manifest has time to arrive.
     let has_database = status.system_id.is_some() && Lifecycle::of(cluster) == Lifecycle::Serving;

@@ -20,8 +20,8 @@ fn with_store(backup: &str, more: &str) -> String {
     format!("{{storage: {{size: 1Gi}}, backup: {{{store}, {backup}}}, {more}}}")
 }
 
-fn serving(spec: &str, is_new: bool) -> PostgresCluster {
-    let status = json!({"systemId": "7", "automaticBackupsByDefault": is_new});
+fn serving(spec: &str) -> PostgresCluster {
+    let status = json!({"systemId": "7"});
     PostgresCluster { status: from_value(status).unwrap(), ..cluster(spec) }
 }
 
@@ -35,21 +35,20 @@ fn of_user(name: &str) -> Arc<BackupSchedule> {
 }
 
 #[test]
-fn only_a_new_cluster_that_serves_gets_the_schedule_unasked() {
-    for (spec, is_new, expected) in [
-        (with_store("", "instances: 3"), true, true),
-        (with_store("", "instances: 3"), false, false),
-        (with_store("automatic: true", "instances: 3"), false, true),
-        (with_store("automatic: false", "instances: 3"), true, false),
-        (with_store("", "instances: 0"), true, false),
-        (with_store("", "instances: 3, suspend: true"), true, false),
-        (MINIMAL.to_owned(), true, false),
+fn each_cluster_that_serves_and_has_a_store_gets_the_schedule_unasked() {
+    for (spec, expected) in [
+        (with_store("", "instances: 3"), true),
+        (with_store("automatic: true", "instances: 3"), true),
+        (with_store("automatic: false", "instances: 3"), false),
+        (with_store("", "instances: 0"), false),
+        (with_store("", "instances: 3, suspend: true"), false),
+        (MINIMAL.to_owned(), false),
     ] {
-        assert_eq!(decide(&serving(&spec, is_new), &[]), expected.then_some(Step::Create), "{spec}, new: {is_new}");
+        assert_eq!(decide(&serving(&spec), &[]), expected.then_some(Step::Create), "{spec}");
     }
     // A standby has no system identifier until its promotion.
     for spec in [with_store("", "instances: 3"), standby("{}")] {
-        let mut starting = serving(&spec, true);
+        let mut starting = serving(&spec);
         assert_eq!(decide(&starting, &[]), Some(Step::Create), "{spec}");
         starting.status.as_mut().unwrap().system_id = None;
         assert_eq!(decide(&starting, &[]), None, "{spec}");
@@ -61,18 +60,18 @@ fn it_goes_for_a_schedule_of_the_user_or_when_it_is_turned_off_and_takes_no_othe
     let (usual, own) = (with_store("", "instances: 3"), [automatic()]);
     let off = with_store("automatic: false", "instances: 3");
     let both = [automatic(), of_user("nightly")];
-    assert_eq!(decide(&serving(&usual, true), &both), Some(Step::Delete(&both[0])));
+    assert_eq!(decide(&serving(&usual), &both), Some(Step::Delete(&both[0])));
     for spec in [&off, MINIMAL] {
-        assert_eq!(decide(&serving(spec, true), &own), Some(Step::Delete(&own[0])), "{spec}");
+        assert_eq!(decide(&serving(spec), &own), Some(Step::Delete(&own[0])), "{spec}");
     }
-    for (spec, is_new) in [(&usual, true), (&usual, false), (&with_store("", "instances: 0"), true)] {
-        assert_eq!(decide(&serving(spec, is_new), &own), None, "{spec}");
+    for spec in [&usual, &with_store("", "instances: 0")] {
+        assert_eq!(decide(&serving(spec), &own), None, "{spec}");
     }
     let mut copied = (*automatic()).clone();
     copied.metadata.name = Some("copied".to_owned());
     for schedule in [of_user("nightly"), of_user("shop-automatic"), Arc::new(copied)] {
         for spec in [&usual, &off] {
-            assert_eq!(decide(&serving(spec, true), std::slice::from_ref(&schedule)), None, "{}", schedule.name_any());
+            assert_eq!(decide(&serving(spec), std::slice::from_ref(&schedule)), None, "{}", schedule.name_any());
         }
     }
 }

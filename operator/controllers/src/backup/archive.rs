@@ -74,7 +74,7 @@ impl Round<'_> {
         if is_new {
             let verdict = self.ask_first(status, &all).await;
             let may_wait = find_completed_at(status).is_some_and(|at| !has_passed(ARCHIVE_TIMEOUT, at, self.now.wall));
-            self.publish_verdict(self.backup, &verdict, may_wait).await?;
+            self.publish_verdict(self.backup, &verdict, may_wait, false).await?;
             return Ok(Action::requeue(ASK_SOON));
         }
         match self.ask_again(&all).await {
@@ -102,17 +102,20 @@ impl Round<'_> {
         for backup in all {
             let status = backup.status.as_ref().filter(|status| is_open(status) && status.pitr_ready.is_some());
             if let Some(status) = status.filter(|_| backup.metadata.deletion_timestamp.is_none()) {
-                self.publish_verdict(backup, &find_verdict(check, status), false).await?;
+                let is_released = status.id.as_ref().is_some_and(|id| check.own_wal_only.contains(id));
+                self.publish_verdict(backup, &find_verdict(check, status), false, is_released).await?;
             }
         }
         Ok(())
     }
 
+    /// `is_released` says that retention deletes the WAL after this backup on purpose.
     async fn publish_verdict(
         &self,
         backup: &Backup,
         verdict: &Result<BackupVerdict, String>,
         may_wait: bool,
+        is_released: bool,
     ) -> Result<(), BackupError> {
         let old = BackupStatus {
             observed_generation: backup.metadata.generation,
@@ -125,7 +128,9 @@ impl Round<'_> {
         let reason = match verdict {
             Ok(BackupVerdict::Gone(_)) => Reason::BackupGone,
             Ok(BackupVerdict::OffHistory) => return Ok(()),
-            Ok(BackupVerdict::WalMissing { .. }) if backup.spec.wal_retention == Some(WalRetention::Own) => {
+            Ok(BackupVerdict::WalMissing { .. })
+                if is_released || backup.spec.wal_retention == Some(WalRetention::Own) =>
+            {
                 return Ok(());
             }
             _ if new.pitr_ready == Some(false) && old.pitr_ready != Some(false) => Reason::WalNotArchived,

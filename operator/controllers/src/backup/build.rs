@@ -49,6 +49,8 @@ pub struct AttemptJob<'a> {
     pub owner: OwnerReference,
     /// Who made the Backup.
     pub made_by: Maker,
+    /// `walRetention: All` was asked for.
+    pub keeps_all_wal: bool,
     pub attempt: u32,
     pub source_pod: &'a str,
     /// The primary's pod.
@@ -107,6 +109,7 @@ pub fn build_attempt_job(input: &AttemptJob<'_>) -> Result<Job, JobError> {
         by_hand_reason: input.by_hand_reason.clone(),
         local: input.local.then_some(LocalConfig { agent_port: AGENT_PORT }),
         made_by: input.made_by.clone(),
+        keeps_all_wal: input.keeps_all_wal,
     };
     let of_schedule = input.made_by.schedule().map(|name| (keys::SCHEDULE, name));
     let job = NewJob {

@@ -7,7 +7,10 @@ use kube::{
     runtime::{controller::Action, events::EventType},
 };
 use pgherd_core::{backup::chain::DEFAULT_MAX_CHAIN, quantity::parse_rate};
-use pgherd_crds::{BackupSpec, PostgresCluster, Reason, v1alpha1::backup::BackupMethod};
+use pgherd_crds::{
+    BackupSpec, PostgresCluster, Reason,
+    v1alpha1::backup::{BackupMethod, WalRetention},
+};
 
 use super::{
     apply::apply_account,
@@ -57,6 +60,7 @@ impl Round<'_> {
         let job = build_attempt_job(&AttemptJob {
             owner: controller_reference(self.backup).ok_or(BackupError::Incomplete("name"))?,
             made_by: find_maker(self.backup),
+            keeps_all_wal: self.backup.spec.wal_retention == Some(WalRetention::All),
             attempt,
             source_pod,
             primary: observed.facts.cluster.as_ref().and_then(ClusterFacts::primary),

@@ -185,7 +185,8 @@ fn set_verified(status: &mut BackupStatus, summary: &VerifySummary, at: Timestam
         amcheck: summary.amcheck.clone(),
         statements: i64::try_from(summary.statements).unwrap_or(i64::MAX),
     });
-    let message = format!("restored and found good in {took}");
+    let how = if summary.was_only_read() { "read back" } else { "restored" };
+    let message = format!("{how} and found good in {took}");
     // An earlier look condemned it.
     if status.restorable == Some(false) && !is_good(status) {
         status.restorable = Some(status.by_hand_reason.is_none());

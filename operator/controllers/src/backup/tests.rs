@@ -88,6 +88,7 @@ fn input<'a>() -> AttemptJob<'a> {
     AttemptJob {
         owner: owner("Backup", "shop-nightly-29920500"),
         made_by: Maker::Schedule { name: "shop-nightly".to_owned() },
+        keeps_all_wal: false,
         attempt: 2,
         source_pod: "shop-2",
         primary: Some("shop-0"),

@@ -65,8 +65,8 @@ mod tests {
     }
 
     fn judged(old: &BackupStatus, place: &str, verdict: Option<BackupVerdict>) -> BackupStatus {
-        let check =
-            BackupCheck { place: place.to_owned(), verdicts: old.id.clone().zip(verdict).into_iter().collect() };
+        let verdicts = old.id.clone().zip(verdict).into_iter().collect();
+        let check = BackupCheck { place: place.to_owned(), verdicts, own_wal_only: Default::default() };
         build_judged(old, &find_verdict(&check, old), false, NOW)
     }
 

@@ -55,6 +55,8 @@ pub const RETENTION: JobKind = JobKind {
 pub const DELETION: JobKind = JobKind { app: "pgherd-deletion", ..RETENTION };
 /// Restores a backup and looks whether it is good.
 pub const VERIFICATION: JobKind = JobKind { app: "pgherd-verification", command: "verify", ..RETENTION };
+/// Reads a backup and the WAL after it, and restores nothing. Like [`MIRROR`], it holds WAL files in memory whole.
+pub const READ_BACK: JobKind = JobKind { needs: MIRROR.needs, ..VERIFICATION };
 /// Restores a backup and dumps it.
 pub const DUMP: JobKind = JobKind { app: "pgherd-dump", command: "dump", ..RETENTION };
 /// Copies backups and WAL into the second store. It holds a WAL file in memory whole, and that can have 1 GiB.

@@ -39,6 +39,16 @@ pub fn build_store_job<Config: Serialize>(input: &NewJob<'_, Config>, store: &Va
     build_expiring_job(input, build_store_pod(input, store, files)?)
 }
 
+/// The same for a Job that reads the content of backups, and so needs the identity that decrypts them.
+pub fn build_reading_job<Config: Serialize>(
+    input: &NewJob<'_, Config>,
+    store: &ValidatedStore,
+) -> Result<Job, JobError> {
+    let mut files = begin_files(input.kind);
+    files.add_store(OWN_STORE, store.secrets());
+    build_expiring_job(input, build_store_pod(input, store, files)?)
+}
+
 /// The pod of a Job that talks only to the store.
 pub fn build_store_pod<Config>(
     input: &NewJob<'_, Config>,

@@ -93,7 +93,7 @@ impl Stage {
                 self.run_task(&task, json!({"restore": restore, "order": {"schedule": "nightly"}}), outcome)
             }
             "verification" => {
-                let task = VerificationTask::of(&schedule, None).unwrap().unwrap();
+                let task = VerificationTask::of(&schedule, None, Timestamp::UNIX_EPOCH).unwrap().unwrap();
                 let is_newer = task.published.backup != newest;
                 self.run_task(&VerificationTask { newest, is_newer, ..task }, restore, outcome)
             }

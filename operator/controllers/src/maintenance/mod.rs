@@ -157,7 +157,7 @@ impl Progress {
 /// What the tasks would refuse in a schedule's spec.
 pub(crate) fn list_invalid_settings(schedule: &BackupSchedule) -> impl Iterator<Item = String> {
     [
-        VerificationTask::of(schedule, None).err(),
+        VerificationTask::of(schedule, None, Timestamp::UNIX_EPOCH).err(),
         RetentionTask::of(schedule, None).err(),
         DumpTask::of(schedule, None).err(),
     ]
@@ -169,7 +169,7 @@ pub(crate) fn list_invalid_settings(schedule: &BackupSchedule) -> impl Iterator<
 pub async fn maintain(round: &ScheduleRound<'_>) -> Result<Maintenance, MaintenanceError> {
     let old = round.schedule.status.clone().unwrap_or_default();
     let target = round.target.as_ref();
-    let verification = VerificationTask::of(round.schedule, target);
+    let verification = VerificationTask::of(round.schedule, target, round.now);
     let (verification, of_verification) = run_task(round, verification, old.verification, &old.conditions).await?;
     let retention = RetentionTask::of(round.schedule, target);
     let (retention, of_retention) = run_task(round, retention, old.retention, &old.conditions).await?;

@@ -35,7 +35,7 @@ use crate::{
         outcome::{HeldWalSummary, PruneJobOutcome, PruneSummary},
     },
     lifecycle::ControllerTask,
-    retention_rules::parse_policy,
+    retention_rules::{is_automatic, parse_policy},
 };
 
 /// Without a new backup or a new setting it runs no more often.
@@ -51,6 +51,10 @@ pub struct RetentionTask {
     pub newest: Option<String>,
     /// How many Backups have `walRetention: Own`.
     pub released: usize,
+    /// Id of the last backup that has passed its check, if the schedule is the automatic one. It stays until a later one passes.
+    pub last_passed: Option<String>,
+    /// The namespace of the Backups.
+    pub namespace: String,
     /// The name of each Backup by its id.
     pub names: BTreeMap<String, String>,
     /// The names of the cluster's schedules.
@@ -67,7 +71,11 @@ impl RetentionTask {
         let released = target.map_or(0, |target| target.list_own_wal_only(&BTreeSet::new()).len());
         let names = target.map(StoreTarget::list_names).unwrap_or_default();
         let schedules = target.iter().flat_map(|target| &target.schedules).map(|other| other.name_any()).collect();
-        Ok(Some(Self { policy, newest, released, names, schedules, published }))
+        let verification = schedule.status.as_ref().and_then(|status| status.verification.as_ref());
+        let last_passed =
+            verification.and_then(|it| it.last_success_backup_id.clone()).filter(|_| is_automatic(schedule));
+        let namespace = schedule.namespace().unwrap_or_default();
+        Ok(Some(Self { policy, newest, released, last_passed, namespace, names, schedules, published }))
     }
 
     /// What the last good run said stays.
@@ -139,7 +147,7 @@ impl Task for RetentionTask {
             location: target.location.clone(),
             origin: target.cluster.status.as_ref().and_then(|status| status.origin.clone()),
             policy: Some(self.policy.into()),
-            pinned: target.list_named(round.pinned),
+            pinned: target.list_named(round.pinned).into_iter().chain(self.last_passed.clone()).collect(),
             doomed: Vec::new(),
             damaged: target.list_damaged(),
             known: target.list_expected(round.now),
@@ -232,9 +240,6 @@ fn render_message(summary: &PruneSummary, task: &RetentionTask) -> String {
     if summary.bytes_hidden > 0 {
         message.push_str(&format!("; {OLD_VERSIONS}"));
     }
-    if let Some(held) = &summary.held_wal {
-        message.push_str(&format!("; {}", render_held_wal(held, task.names.get(&held.oldest))));
-    }
     if !summary.other_systems.is_empty() {
         message.push_str(&format!(
             "; retention never deletes the folders of other databases of this name, such as the one before a major upgrade: {}",
@@ -258,12 +263,25 @@ fn render_message(summary: &PruneSummary, task: &RetentionTask) -> String {
     if !summary.held.is_empty() {
         message.push_str(&format!("; still being read, so deleted later: {}", summary.held.join(", ")));
     }
+    // It ends with a command, so it comes last.
+    if let Some(held) = &summary.held_wal {
+        message.push_str(&format!("; {}", render_held_wal(held, task)));
+    }
     message
 }
 
-fn render_held_wal(HeldWalSummary { oldest, backups, bytes }: &HeldWalSummary, name: Option<&String>) -> String {
+fn render_held_wal(HeldWalSummary { oldest, backups, bytes }: &HeldWalSummary, task: &RetentionTask) -> String {
+    let name = task.names.get(oldest);
     let holder = name.map_or(format!("the backup {oldest}"), |name| format!("the Backup {name}"));
     let others = if *backups > 1 { format!(" and {} later ones", backups - 1) } else { String::new() };
-    let remedy = if name.is_some() { " (spec.walRetention: Own on a Backup lets its later WAL go)" } else { "" };
+    let remedy = match name {
+        _ if task.last_passed.as_ref() == Some(oldest) => ", until a later backup passes its check".to_owned(),
+        Some(name) => format!(
+            ". If that Backup need only be restorable to its own end, run:\n\
+             kubectl patch pgb {name} -n {} --type=merge -p '{{\"spec\":{{\"walRetention\":\"Own\"}}}}'",
+            task.namespace
+        ),
+        None => String::new(),
+    };
     format!("{} of WAL beyond the retention stay for {holder}{others}{remedy}", render_bytes(*bytes))
 }

@@ -32,6 +32,8 @@ fn task() -> RetentionTask {
         policy: RetentionPolicy { keep_last: Some(2), keep_for: None },
         newest: Some("b2".to_owned()),
         released: 0,
+        last_passed: None,
+        namespace: "web".to_owned(),
         names: [("b0".to_owned(), "audit".to_owned())].into(),
         schedules: ["monthly".to_owned()].into(),
         published: RetentionStatus::default(),
@@ -170,7 +172,9 @@ fn the_status_names_the_backup_that_holds_the_archive_and_releasing_it_starts_a_
     let done = after(&PruneJobOutcome::Completed(summary));
     let (held, message) = (done.published.held_wal.clone().unwrap(), done.published.message.clone().unwrap());
     assert_eq!((held.backup.as_deref(), held.backup_id.as_str(), held.bytes), (Some("audit"), "b0", 3 << 30));
-    for words in ["GiB of WAL beyond the retention stay for the Backup audit", "walRetention: Own", "upgrade: 7441"] {
+    let patch = r#"kubectl patch pgb audit -n web --type=merge -p '{"spec":{"walRetention":"Own"}}'"#;
+    assert_eq!(message.lines().last(), Some(patch));
+    for words in ["GiB of WAL beyond the retention stay for the Backup audit", "upgrade: 7441"] {
         assert!(message.contains(words), "{message}");
     }
     assert_eq!(decide_at(&done, now()), Step::Idle(None));

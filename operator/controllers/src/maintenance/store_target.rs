@@ -141,6 +141,8 @@ impl StoreTarget {
             is_heir: choose_heir(&self.schedules).as_deref() == Some(schedule),
             is_automatic: self.schedules.iter().any(|known| known.name_any() == schedule && is_automatic(known)),
             own_wal_only: self.list_own_wal_only(held),
+            all_wal: self
+                .list_ids(|it| it.spec.wal_retention == Some(WalRetention::All) || held.contains(&it.name_any())),
         }
     }
 
@@ -179,7 +181,12 @@ impl StoreTarget {
 
     /// The newest backup of the cluster that a restore would use, once it is known whether the archive has its WAL.
     pub(super) fn newest_to_verify(&self) -> Option<&Backup> {
-        self.newest_known(|backup| is_restorable(backup) && backup.status.as_ref().and_then(find_distrust).is_none())
+        self.newest_known(is_trusted)
+    }
+
+    /// The same among the backups of one schedule.
+    pub(super) fn newest_to_read_back(&self, schedule: &str) -> Option<&Backup> {
+        self.newest_known(|backup| is_of_schedule(backup, schedule) && is_trusted(backup))
     }
 
     /// The newest one that was found not to come back, although its objects are there.
@@ -206,8 +213,12 @@ fn is_gone(backup: &Backup) -> bool {
     conditions.any(|condition| condition.type_ == READY && condition.reason == Reason::BackupGone)
 }
 
-fn is_of_schedule(backup: &Backup, schedule: &str) -> bool {
+pub(super) fn is_of_schedule(backup: &Backup, schedule: &str) -> bool {
     backup.labels().get(keys::SCHEDULE).is_some_and(|label| label == schedule)
+}
+
+fn is_trusted(backup: &Backup) -> bool {
+    is_restorable(backup) && backup.status.as_ref().and_then(find_distrust).is_none()
 }
 
 /// By the operator or by hand.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use jiff::{SignedDuration, Timestamp};
 use pgherd_core::backup::maker::Maker;
 use pgherd_crds::{Backup, BackupSchedule, v1alpha1::backup::WalRetention};
 use serde_json::{Value, json};
@@ -145,4 +146,35 @@ fn a_suspended_cluster_gets_test_restores_but_no_retention() {
         let target = StoreTarget { cluster, ..target(Vec::new()) };
         assert_eq!((target.permits::<VerificationTask>(), target.permits::<RetentionTask>()), expected, "{fields}");
     }
+}
+
+#[test]
+fn the_automatic_schedule_reads_its_own_newest_backup_back_weekly_and_keeps_the_last_one_that_has_passed() {
+    let made: Timestamp = "2026-11-22T02:00:00Z".parse().unwrap();
+    let of_schedule = |number, id, status| {
+        let mut backup = backup(number, id, status);
+        backup.metadata.labels = Some([("pgherd.dev/schedule".to_owned(), "shop-automatic".to_owned())].into());
+        backup
+    };
+    let untrusted = json!({"parent": "a", "serverVersion": 170_012});
+    let own = [of_schedule(1, "a", json!({"completedAt": made})), of_schedule(2, "b", untrusted)];
+    let target = target([&own[..], &[backup(3, "c", json!({}))]].concat());
+    let mut automatic = (*schedule("shop-automatic", &json!({"keepFor": "14d"}))).clone();
+    let check = |schedule: &BackupSchedule, hours| {
+        let task = VerificationTask::of(schedule, Some(&target), made + SignedDuration::from_hours(hours)).unwrap();
+        task.map(|task| (task.every.as_hours(), task.newest))
+    };
+    let find_kept =
+        |schedule: &BackupSchedule| RetentionTask::of(schedule, Some(&target)).unwrap().unwrap().last_passed;
+    let passed =
+        serde_json::from_value(json!({"verification": {"lastRunTime": made, "lastSuccessBackupId": "z"}})).unwrap();
+    let of_user = BackupSchedule { status: Clone::clone(&passed), ..automatic.clone() };
+    assert_eq!((check(&of_user, 0), find_kept(&of_user)), (None, None));
+
+    automatic.metadata.labels = Some([("pgherd.dev/automatic".to_owned(), "true".to_owned())].into());
+    assert_eq!(check(&automatic, 0), Some((168, Some("b1".to_owned()))));
+    assert_eq!(check(&automatic, 5), Some((168, None)), "the first check waits for the next backup");
+    automatic.status = passed;
+    assert_eq!(check(&automatic, 5), Some((168, Some("b1".to_owned()))));
+    assert_eq!(find_kept(&automatic).as_deref(), Some("z"));
 }

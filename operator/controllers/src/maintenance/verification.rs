@@ -1,4 +1,5 @@
-//! Restores the newest backup to see whether it is good. Pure: `now` is an argument. The restoring is the Job's.
+//! Checks whether the newest backup is good: by a test restore, or for the automatic schedule by reading it back. Pure: `now` is an
+//! argument. The checking is the Job's.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::batch::v1::Job;
@@ -19,18 +20,27 @@ use super::{
     attempts::{Retry, judge_run},
     backups::Finding,
     decide::{Conclusion, LastRun, Task, later, parse_reason, parse_time, pause_after},
+    store_target::is_of_schedule,
     verification_job::{DATA, SOCKETS, build_verification_job},
 };
 use crate::{
+    backup::observe::find_completed_at,
     clock::render_seconds,
     condition::Draft,
-    job::{JobKind, VERIFICATION, build::NewJob, create::JobError, last_run::Run},
+    job::{
+        JobKind, READ_BACK, VERIFICATION, build::NewJob, create::JobError, last_run::Run, store_job::build_reading_job,
+    },
     job_api::verification::{config::VerifyJobConfig, outcome::VerifyJobOutcome},
     lifecycle::ControllerTask,
+    retention_rules::is_automatic,
 };
 
 /// The parameter that replaying may depend on.
 const PRELOAD: &str = "shared_preload_libraries";
+/// How often the automatic schedule reads a backup back, unless it has `spec.verify`.
+const READ_BACK_EVERY: SignedDuration = SignedDuration::from_hours(7 * 24);
+/// Its first check waits for a backup that is younger than this. Otherwise all clusters would begin with the operator's upgrade.
+const FRESH: SignedDuration = SignedDuration::from_hours(1);
 
 /// The verification of one schedule.
 #[derive(Clone, Debug)]
@@ -48,15 +58,30 @@ pub struct VerificationTask {
 
 impl VerificationTask {
     /// None where nothing is to be verified; else what is wrong with the setting.
-    pub fn of(schedule: &BackupSchedule, target: Option<&StoreTarget>) -> Result<Option<Self>, String> {
-        let Some(verify) = &schedule.spec.verify else { return Ok(None) };
-        let every = parse_every("spec.verify.every", &verify.every)?;
+    pub fn of(schedule: &BackupSchedule, target: Option<&StoreTarget>, now: Timestamp) -> Result<Option<Self>, String> {
         let published = schedule.status.as_ref().and_then(|status| status.verification.clone()).unwrap_or_default();
-        let newest = target.and_then(StoreTarget::newest_to_verify);
+        let condemned = target.and_then(StoreTarget::newest_condemned);
+        let (every, newest, condemned) = match &schedule.spec.verify {
+            Some(verify) => {
+                let every = parse_every("spec.verify.every", &verify.every)?;
+                (every, target.and_then(StoreTarget::newest_to_verify), condemned)
+            }
+            None if is_automatic(schedule) => {
+                let name = schedule.name_any();
+                let is_fresh = |at: Timestamp| now.duration_since(at) < FRESH;
+                let may_begin = |backup: &&Backup| {
+                    published.last_run_time.is_some()
+                        || backup.status.as_ref().and_then(find_completed_at).is_some_and(is_fresh)
+                };
+                let newest = target.and_then(|target| target.newest_to_read_back(&name)).filter(may_begin);
+                (READ_BACK_EVERY, newest, condemned.filter(|backup| is_of_schedule(backup, &name)))
+            }
+            None => return Ok(None),
+        };
         Ok(Some(Self {
             every,
             newest: newest.map(ResourceExt::name_any),
-            condemned: target.and_then(StoreTarget::newest_condemned).map(ResourceExt::name_any),
+            condemned: condemned.map(ResourceExt::name_any),
             is_newer: newest.zip(target).is_some_and(|(newest, target)| is_newer(newest, target, &published)),
             published,
             retry: Retry::of(schedule),
@@ -118,7 +143,9 @@ impl Task for VerificationTask {
         name: String,
         subject: &str,
     ) -> Result<Option<Job>, JobError> {
-        let Some(verify) = &round.schedule.spec.verify else { return Ok(None) };
+        let Some(verify) = &round.schedule.spec.verify else {
+            return build_read_back_job(round, target, name, subject);
+        };
         let (database, statements) = (verify.database.clone(), verify.sql.clone().unwrap_or_default());
         build_restore_job(round, target, (Self::KIND, name), subject, |restore| VerifyJobConfig {
             database,
@@ -137,10 +164,14 @@ impl Task for VerificationTask {
         let judged = judge_run(self.last_run(), outcome);
         let (reason, message, finding) = match &judged {
             Ok(summary) => {
-                let mut message = format!(
-                    "{name} was restored and is good: {} files, WAL up to {}, pg_amcheck {}, {} statements",
-                    summary.files, summary.replayed_lsn, summary.amcheck, summary.statements
-                );
+                let mut message = if summary.was_only_read() {
+                    format!("{name} was read back and is whole: {} files", summary.files)
+                } else {
+                    format!(
+                        "{name} was restored and is good: {} files, WAL up to {}, pg_amcheck {}, {} statements",
+                        summary.files, summary.replayed_lsn, summary.amcheck, summary.statements
+                    )
+                };
                 message.extend(
                     summary.later_gap.iter().map(|gap| format!(". It restores only up to the missing WAL file {gap}")),
                 );
@@ -165,6 +196,10 @@ impl Task for VerificationTask {
         let status = VerificationStatus {
             backup: Some(name.clone()),
             last_success_time: if is_good { last_run_time.clone() } else { self.published.last_success_time.clone() },
+            last_success_backup_id: match &judged {
+                Ok(summary) => Some(summary.id.clone()),
+                Err(_) => self.published.last_success_backup_id.clone(),
+            },
             last_run_time,
             next_run_time: Some(render_seconds(later(at, pause.unwrap_or(self.every)))),
             message: Some(message.clone()),
@@ -187,25 +222,51 @@ pub(super) fn build_restore_job<Config: Serialize>(
 ) -> Result<Option<Job>, JobError> {
     let cluster = &target.cluster;
     let image = cluster.status.as_ref().and_then(|status| Some(status.effective.as_ref()?.image.clone()));
-    let (Some(backup), Some(image)) = (target.find(subject), image) else { return Ok(None) };
-    let (Some(id), Some(backup_uid)) = (target.id_of(backup), backup.uid()) else { return Ok(None) };
-    let parameters = cluster.spec.postgresql.as_ref().and_then(|settings| settings.parameters.as_ref());
-    let config = configure(VerifyJobConfig {
-        location: BackupLocation { cluster: target.location.clone(), backup_id: id.to_owned() },
-        backup: subject.to_owned(),
-        backup_uid,
-        data: DATA.into(),
-        sockets: SOCKETS.into(),
-        preload: parameters.and_then(|parameters| parameters.get(PRELOAD).cloned()),
-        parallelism: cluster.spec.backup.as_ref().and_then(|backup| backup.parallelism),
-        database: None,
-        statements: Vec::new(),
-    });
+    let (Some((backup, config)), Some(image)) = (configure_job(target, subject), image) else { return Ok(None) };
+    let config = configure(config);
     let labels = vec![(keys::SCHEDULE, round.owner.name.as_str())];
     let job = NewJob { kind, name, owner: round.owner.clone(), labels, cluster, config: &config, image: &image };
     let (verify, bytes) =
         (round.schedule.spec.verify.as_ref(), target.estimate_restore(backup, find_largest_claim(round)));
     build_verification_job(&job, &target.store, &round.context.settings.image, verify, bytes).map(Some)
+}
+
+/// The Job that reads the Backup called `subject`, and writes nothing. It needs neither a volume nor PostgreSQL.
+fn build_read_back_job(
+    round: &ScheduleRound<'_>,
+    target: &StoreTarget,
+    name: String,
+    subject: &str,
+) -> Result<Option<Job>, JobError> {
+    let Some((_, config)) = configure_job(target, subject) else { return Ok(None) };
+    let job = NewJob {
+        kind: READ_BACK,
+        name,
+        owner: round.owner.clone(),
+        labels: vec![(keys::SCHEDULE, round.owner.name.as_str())],
+        cluster: &target.cluster,
+        config: &VerifyJobConfig { only_reads: true, ..config },
+        image: &round.context.settings.image,
+    };
+    build_reading_job(&job, &target.store).map(Some)
+}
+
+fn configure_job<'a>(target: &'a StoreTarget, subject: &str) -> Option<(&'a Backup, VerifyJobConfig)> {
+    let (backup, spec) = (target.find(subject)?, &target.cluster.spec);
+    let parameters = spec.postgresql.as_ref().and_then(|settings| settings.parameters.as_ref());
+    let config = VerifyJobConfig {
+        location: BackupLocation { cluster: target.location.clone(), backup_id: target.id_of(backup)?.to_owned() },
+        backup: subject.to_owned(),
+        backup_uid: backup.uid()?,
+        only_reads: false,
+        data: DATA.into(),
+        sockets: SOCKETS.into(),
+        preload: parameters.and_then(|parameters| parameters.get(PRELOAD).cloned()),
+        parallelism: spec.backup.as_ref().and_then(|backup| backup.parallelism),
+        database: None,
+        statements: Vec::new(),
+    };
+    Some((backup, config))
 }
 
 /// Bytes of the cluster's largest volume, which may have grown beyond the spec.

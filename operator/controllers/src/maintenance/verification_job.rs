@@ -151,6 +151,7 @@ mod tests {
             location: BackupLocation { cluster: of_cluster, backup_id: "b".into() },
             backup: "nightly-1".into(),
             backup_uid: "u".into(),
+            only_reads: false,
             data: DATA.into(),
             sockets: SOCKETS.into(),
             preload: None,

@@ -53,6 +53,7 @@ fn config() -> VerifyJobConfig {
         location: BackupLocation { cluster: location(), backup_id: "id1".to_owned() },
         backup: "b1".to_owned(),
         backup_uid: "u1".to_owned(),
+        only_reads: false,
         data: DATA.into(),
         sockets: SOCKETS.into(),
         preload: None,

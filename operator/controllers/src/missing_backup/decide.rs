@@ -38,10 +38,6 @@ const PAUSES: [i64; 6] = [0, 2, 10, 60, 240, 720];
 const FORGET: SignedDuration = SignedDuration::from_hours(24);
 /// The cluster's status may take this long to count a new backup.
 const SETTLE: SignedDuration = SignedDuration::from_mins(2);
-/// The [`Queue`] lets no two backups begin within this time.
-const SHORTEST_TURN: SignedDuration = SignedDuration::from_secs(30);
-/// It waits no longer for a backup to end, because that one may be stuck.
-const LONGEST_TURN: SignedDuration = SignedDuration::from_mins(30);
 
 /// The backups that were made here for one place in a store.
 #[derive(Debug, Default)]
@@ -52,42 +48,6 @@ pub(super) struct Tries {
     count: usize,
     /// When a backup was last seen under way.
     last: Timestamp,
-}
-
-/// Spaces out the first backups of clusters from 0.11.0, which would otherwise all begin with the operator's upgrade.
-#[derive(Debug, Default)]
-pub(super) struct Queue {
-    last: Option<Turn>,
-}
-
-/// The Backup that the queue has let through last.
-#[derive(Debug)]
-struct Turn {
-    namespace: String,
-    name: String,
-    began: Timestamp,
-    is_running: bool,
-}
-
-impl Queue {
-    /// `find` gets a Backup by its namespace and its name.
-    pub(super) fn observe(&mut self, find: impl FnOnce(&str, &str) -> Option<Arc<Backup>>) {
-        if let Some(turn) = &mut self.last {
-            turn.is_running = find(&turn.namespace, &turn.name).is_some_and(|backup| is_unfinished(&backup));
-        }
-    }
-
-    /// True if this Backup may begin now. The others then wait for it.
-    fn admit(&mut self, backup: &Backup, now: Timestamp) -> bool {
-        let is_over =
-            |turn: &Turn| has_passed(if turn.is_running { LONGEST_TURN } else { SHORTEST_TURN }, turn.began, now);
-        let is_free = self.last.as_ref().is_none_or(is_over);
-        if is_free {
-            let (namespace, name) = (backup.namespace().unwrap_or_default(), backup.name_any());
-            self.last = Some(Turn { namespace, name, began: now, is_running: true });
-        }
-        is_free
-    }
 }
 
 /// The store has none, or the cluster has made none since it restored itself, or since a migration moved the writes to it.
@@ -128,7 +88,6 @@ pub(super) fn decide(
     schedules: &[Arc<BackupSchedule>],
     backups: &[Arc<Backup>],
     tries: &mut Tries,
-    queue: &mut Queue,
     now: Timestamp,
 ) -> Option<Backup> {
     let status = cluster.status.as_ref().filter(|status| has_no_backup(cluster) && is_steady(cluster, status))?;
@@ -152,16 +111,9 @@ pub(super) fn decide(
     if now.duration_since(tries.last).as_mins() < *PAUSES.get(tries.count).or(PAUSES.last())? {
         return None;
     }
-    let had_backups = status.last_backup.is_some() || moved_at.is_some() || results().any(|result| result.id.is_some());
-    let is_expected =
-        status.automatic_backups_by_default || had_backups || schedule.is_some() || restores_itself(cluster);
-    // A quiet replica's backup can end before a gap in the archive. That costs only another try, which reads the primary.
-    let target = if is_expected { BackupTarget::Primary } else { BackupTarget::PreferReplica };
-    let new = build_backup(cluster, schedule, target, now);
+    let new = build_backup(cluster, schedule, now);
     // The next minute has another name.
-    if backups.iter().any(|backup| backup.metadata.name == new.metadata.name)
-        || !(is_expected || queue.admit(&new, now))
-    {
+    if backups.iter().any(|backup| backup.metadata.name == new.metadata.name) {
         return None;
     }
     (tries.count, tries.last) = (tries.count + 1, now);
@@ -209,16 +161,12 @@ fn choose_schedule(schedules: &[Arc<BackupSchedule>], now: Timestamp) -> Option<
 }
 
 /// It is named as a run of the schedule in this minute would be, so that there is only one of the two.
-fn build_backup(
-    cluster: &PostgresCluster,
-    schedule: Option<&BackupSchedule>,
-    target: BackupTarget,
-    now: Timestamp,
-) -> Backup {
+fn build_backup(cluster: &PostgresCluster, schedule: Option<&BackupSchedule>, now: Timestamp) -> Backup {
     let (name, schedule_name) = (cluster.name_any(), schedule.map(ResourceExt::name_any));
     let spec = BackupSpec {
         cluster_ref: LocalReference { name: name.clone() },
-        target: Some(target),
+        // A quiet replica's backup can end before a gap in the archive.
+        target: Some(BackupTarget::Primary),
         incremental: None,
         method: schedule.and_then(|schedule| schedule.spec.method),
         deletion_policy: None,

@@ -15,7 +15,7 @@ use std::{
 use kube::{Resource, ResourceExt, api::PostParams, runtime::events::EventType};
 use pgherd_crds::{PostgresCluster, names::keys};
 
-use self::decide::{Queue, Tries, decide, has_no_backup, is_failed_try};
+use self::decide::{Tries, decide, has_no_backup, is_failed_try};
 use super::maintenance::delete_backup;
 use crate::{automatic_schedule::AutomaticSchedule, context::Context, telemetry::error_chain};
 
@@ -24,17 +24,15 @@ const ROUND: Duration = Duration::from_secs(2);
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     // By the cluster's UID. A restart of the operator begins the pauses again.
     let mut memories: BTreeMap<Option<String>, (AutomaticSchedule, Tries)> = BTreeMap::new();
-    let mut queue = Queue::default();
     let rounds = async {
         loop {
             let clusters = context.stores.clusters.all();
             let uids: BTreeSet<_> = clusters.iter().map(|cluster| &cluster.metadata.uid).collect();
             memories.retain(|uid, _| uids.contains(uid));
-            queue.observe(|namespace, name| context.stores.backups.get(namespace, name));
             for cluster in clusters.iter().filter(|_| context.leadership.holds()) {
                 let (schedule, tries) = memories.entry(cluster.uid()).or_default();
                 if !schedule.keep(&context, cluster).await && has_no_backup(cluster) {
-                    back_up(&context, cluster, tries, &mut queue).await;
+                    back_up(&context, cluster, tries).await;
                 }
             }
             tokio::time::sleep(ROUND).await;
@@ -46,11 +44,11 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     }
 }
 
-async fn back_up(context: &Context, cluster: &PostgresCluster, tries: &mut Tries, queue: &mut Queue) {
+async fn back_up(context: &Context, cluster: &PostgresCluster, tries: &mut Tries) {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let schedules = context.stores.schedules.of_cluster(&namespace, &name);
     let backups = context.stores.backups.of_cluster(&namespace, &name);
-    let Some(backup) = decide(cluster, &schedules, &backups, tries, queue, context.clock.now().wall) else { return };
+    let Some(backup) = decide(cluster, &schedules, &backups, tries, context.clock.now().wall) else { return };
     let (type_, reason, outcome) = match context.client.create(&backup, &PostParams::default()).await {
         Ok(_) => (EventType::Normal, "BackupCreated", "was made".to_owned()),
         // The schedule has just made it.

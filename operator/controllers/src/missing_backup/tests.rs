@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt;
-use pgherd_crds::{Backup, BackupSchedule, PostgresCluster, names::keys, v1alpha1::backup_schedule::BackupTarget};
+use pgherd_crds::{Backup, BackupSchedule, PostgresCluster, names::keys};
 use serde_json::{Value, from_value, json};
 
-use super::decide::{Queue, Tries, decide, is_failed_try};
+use super::decide::{Tries, decide, is_failed_try};
 
 fn minute(minute: i64) -> Timestamp {
     "2026-11-30T12:00:00Z".parse::<Timestamp>().unwrap() + SignedDuration::from_mins(minute)
@@ -19,7 +19,7 @@ fn cluster(changes: &[(&str, Value)]) -> PostgresCluster {
     let mut cluster = json!({
         "apiVersion": "pgherd.dev/v1alpha1", "kind": "PostgresCluster", "metadata": {"name": "shop", "namespace": "prod", "generation": 1},
         "spec": {"instances": 1, "suspend": false, "storage": {"size": "1Gi"}, "backup": {"objectStore": {"endpoint": "https://s3", "bucket": "backups"}}},
-        "status": {"observedGeneration": 1, "systemId": "7", "backup": {"backups": 0}, "restore": null, "automaticBackupsByDefault": true,
+        "status": {"observedGeneration": 1, "systemId": "7", "backup": {"backups": 0}, "restore": null,
             "conditions": [holds("PrimaryAvailable"), holds("Archiving")]}
     });
     for (path, value) in changes {
@@ -42,7 +42,7 @@ fn backup(more: &Value) -> Arc<Backup> {
 }
 
 fn first(cluster: &PostgresCluster, schedules: &[Arc<BackupSchedule>], backups: &[Arc<Backup>]) -> Option<Backup> {
-    decide(cluster, schedules, backups, &mut Tries::default(), &mut Queue::default(), minute(0))
+    decide(cluster, schedules, backups, &mut Tries::default(), minute(0))
 }
 
 #[test]
@@ -90,12 +90,10 @@ fn none_is_made_where_it_would_not_help() {
 #[test]
 fn tries_slow_down_to_two_a_day_also_where_their_objects_are_deleted_until_the_place_changes() {
     let (here, daily, mut tries) = (cluster(&[]), [schedule("daily", false)], Tries::default());
-    let made: Vec<_> = (0..2880)
-        .filter(|at| decide(&here, &daily, &[], &mut tries, &mut Queue::default(), minute(*at)).is_some())
-        .collect();
+    let made: Vec<_> = (0..2880).filter(|at| decide(&here, &daily, &[], &mut tries, minute(*at)).is_some()).collect();
     assert_eq!(made, [0, 2, 12, 72, 312, 1032, 1752, 2472]);
     let moved = cluster(&[("/spec/backup/objectStore/bucket", json!("other"))]);
-    assert!(decide(&moved, &daily, &[], &mut tries, &mut Queue::default(), minute(2880)).is_some());
+    assert!(decide(&moved, &daily, &[], &mut tries, minute(2880)).is_some());
 }
 
 #[test]
@@ -109,20 +107,6 @@ fn a_cluster_that_restores_itself_gets_a_backup_on_its_first_day_and_after_each_
     assert!(first(&cluster, &[], &[]).is_some());
     cluster.status.as_mut().unwrap().last_backup = from_value(json!({"name": "b", "completedAt": ""})).unwrap();
     assert_eq!(first(&cluster, &[], &[]), None);
-}
-
-#[test]
-fn clusters_from_an_earlier_release_take_turns_and_spare_their_primaries_but_hold_up_no_new_cluster() {
-    let (old, mut queue) = (cluster(&[("/status/automaticBackupsByDefault", json!(false))]), Queue::default());
-    let mut ask = |cluster: &PostgresCluster, at, phase: &str| {
-        queue.observe(|_, _| Some(backup(&json!({"phase": phase}))));
-        decide(cluster, &[], &[], &mut Tries::default(), &mut queue, minute(at)).and_then(|made| made.spec.target)
-    };
-    assert_eq!(ask(&old, 0, "Running"), Some(BackupTarget::PreferReplica));
-    assert_eq!((ask(&old, 0, "Completed"), ask(&old, 29, "Running")), (None, None));
-    assert_eq!(ask(&cluster(&[]), 29, "Running"), Some(BackupTarget::Primary));
-    assert!(ask(&old, 30, "Running").is_some(), "a backup that is stuck keeps no other cluster from its own");
-    assert!(ask(&old, 31, "Completed").is_some());
 }
 
 #[test]

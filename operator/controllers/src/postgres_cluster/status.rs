@@ -118,7 +118,6 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         logical_slots: slots::build_slots(&input),
         last_backup: backups::last_backup(&input),
         backup: mirror::add_mirror(window::restorable_window(&input), input.mirror),
-        automatic_backups_by_default: schedules::is_automatic_by_default(published),
         unhealthy_schedule: schedules::find_unhealthy(&input).map(|(name, ..)| name),
         certificates: certificates::list_certificates(&input),
         ca_replacement: input.secrets.certificates.replacement.as_ref().map(|(status, _)| status.clone()),

@@ -99,6 +99,7 @@ impl Jobs<'_> {
         let mut job = build_attempt_job(&AttemptJob {
             owner: self.cluster.owner.clone(),
             made_by: Maker::User,
+            keeps_all_wal: false,
             attempt: 1,
             source_pod: &names::pod(&self.cluster.name, 0),
             primary: None,
@@ -124,6 +125,7 @@ impl Jobs<'_> {
             },
             backup: String::new(),
             backup_uid: String::new(),
+            only_reads: false,
             data: DATA.into(),
             sockets: SOCKETS.into(),
             preload: None,

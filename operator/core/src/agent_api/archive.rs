@@ -1,6 +1,6 @@
 //! What an instance says of the WAL archive.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -192,6 +192,9 @@ pub struct BackupCheck {
     pub place: String,
     /// Of all backups there, by id.
     pub verdicts: BTreeMap<String, BackupVerdict>,
+    /// The ids of those that keep only their own WAL.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub own_wal_only: BTreeSet<String>,
 }
 
 /// The last targets that a recovery reaches.

@@ -33,6 +33,9 @@ pub struct LocalBackupRequest {
     /// Who makes the backup.
     #[serde(default, skip_serializing_if = "Maker::is_unknown")]
     pub made_by: Maker,
+    /// `walRetention: All` was asked for.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_all_wal: bool,
 }
 
 /// What the process of one such backup reads from its standard input.

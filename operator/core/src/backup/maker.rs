@@ -42,6 +42,12 @@ impl Maker {
         }
     }
 
+    /// Whether it was made by hand, with or without Kubernetes.
+    #[must_use]
+    pub fn is_person(&self) -> bool {
+        matches!(self, Self::User | Self::Unknown)
+    }
+
     /// Whether there is nothing to record.
     #[must_use]
     pub fn is_unknown(&self) -> bool {
@@ -70,6 +76,8 @@ pub struct Evidence {
     pub schedule: String,
     /// This schedule also deletes the backups that no schedule made, and those of the automatic schedule.
     pub is_heir: bool,
+    /// It is the automatic schedule, which also deletes the backups that pgherd has made by itself.
+    pub is_automatic: bool,
     /// When the PostgresCluster object was created.
     pub cluster_created_at: Timestamp,
     /// What the labels of the Backup objects say. They count first, so that a user can hand a backup to another schedule.
@@ -113,7 +121,9 @@ pub fn decide_custody(backups: &[StoredBackup], evidence: &Evidence) -> Custody 
             Maker::Schedule { name } => *custody.of_other_schedules.entry(name.clone()).or_default() += 1,
             Maker::User if labelled.contains_key(id) || Some(position) > last_labelled => {}
             Maker::User if !is_given_up(backup, evidence) => custody.in_doubt += 1,
-            Maker::User | Maker::Operator | Maker::Automatic { .. } if evidence.is_heir => {
+            Maker::User | Maker::Operator | Maker::Automatic { .. }
+                if evidence.is_heir || (evidence.is_automatic && *maker == Maker::Operator) =>
+            {
                 custody.deletable.insert(id.clone());
                 custody.extra.insert(id.clone());
             }

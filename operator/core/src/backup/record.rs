@@ -265,6 +265,10 @@ pub struct BackupRecord {
     /// Who made it. That decides whose retention may delete it.
     #[serde(default, skip_serializing_if = "Maker::is_unknown")]
     pub made_by: Maker,
+    /// Once it is older than all that a schedule keeps, it needs only the WAL from its start to its end. That is the default of a backup
+    /// by hand, and the field `walRetention` of its Backup overrules it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub own_wal_only: bool,
     /// SHA-256 of this record as compact JSON with sorted keys and without this field, hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checksum: Option<String>,

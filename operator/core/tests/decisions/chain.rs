@@ -40,6 +40,7 @@ fn backup(number: u64, parent: Option<&BackupRecord>) -> BackupRecord {
             .map(|parent| ParentRecord { id: parent.id.clone(), manifest_sha256: parent.manifest_sha256.clone() }),
         method: None,
         made_by: Default::default(),
+        own_wal_only: false,
         checksum: None,
     }
 }

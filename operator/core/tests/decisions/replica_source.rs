@@ -36,6 +36,7 @@ fn backup(id: &str, timeline: u32, start: u64, stop: u64) -> BackupRecord {
         parent: None,
         method: None,
         made_by: Default::default(),
+        own_wal_only: false,
         checksum: None,
     }
 }

@@ -162,6 +162,7 @@ fn build_options(config: &BackupJobConfig, level: i32) -> BackupOptions {
     (options.level, options.max_rate) = (level, config.max_rate);
     options.owner = Some(BackupOwner { id: config.backup_uid.clone(), attempt: config.attempt });
     options.made_by = config.made_by.clone();
+    options.keeps_all_wal = config.keeps_all_wal;
     options.incremental = config.incremental.as_ref().map(|wanted| IncrementalOptions {
         damaged: wanted.damaged.clone(),
         ..IncrementalOptions::new(ParentChoice::Newest, wanted.max_chain)

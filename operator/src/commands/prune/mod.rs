@@ -28,7 +28,7 @@ use pgherd_core::backup::{maker::Custody, record::ClusterLocation};
 use pgherd_crds::Reason;
 use tokio_util::sync::CancellationToken;
 
-use self::custody::settle_custody;
+use self::custody::{Allowed, settle_custody};
 use super::{
     backup::{failure::describe_store_failure, render_time},
     first_connection::await_store,
@@ -108,16 +108,17 @@ pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSumma
     await_store(&store).await?;
     let actor = Actor::Cluster(config.origin.clone());
     actor.validate(&store, &config.location).await.map_err(PruneError::Owner)?;
-    let (Custody { deletable, extra, of_other_schedules, in_doubt, .. }, wal_kept_before) = match &config.schedule {
+    let Allowed { custody, own_wal_only, wal_kept_before } = match &config.schedule {
         Some(schedule) => settle_custody(&store, &config.location, schedule).await?,
-        None => (Custody::default(), None),
+        None => Allowed::default(),
     };
+    let Custody { deletable, extra, of_other_schedules, in_doubt, .. } = custody;
     let options = PruneOptions {
         actor,
         policy: config.policy.map(Into::into).unwrap_or_default(),
         pinned: config.pinned.iter().cloned().collect(),
         deletable: config.schedule.is_some().then_some(deletable),
-        own_wal_only: config.schedule.iter().flat_map(|schedule| &schedule.own_wal_only).cloned().collect(),
+        own_wal_only,
         extra,
         doomed: config.doomed.iter().cloned().collect(),
         damaged: config.damaged.iter().cloned().collect(),

@@ -66,6 +66,7 @@ pub fn backup(args: &BackupArgs) -> Outcome {
     (options.level, options.workers) = (args.level()?, args.workers);
     options.part_bytes = args.part_mebibytes << 20;
     options.object_parts = args.object_parts;
+    options.keeps_all_wal = args.keep_all_wal;
     (options.max_rate, options.fast_checkpoint) = (args.max_rate, !args.spread_checkpoint);
     (options.incremental, options.local) = (args.incremental(), args.local_options());
     args.fit(&mut options);

@@ -1,4 +1,4 @@
-//! `pgherd verify --config FILE` and `pgherd dump --config FILE`: one test restore or dump in a Job's pod. It ends with its outcome in the termination message, and
+//! `pgherd verify --config FILE` and `pgherd dump --config FILE`: one check of a backup, or one dump, in a Job's pod. It ends with its outcome in the termination message, and
 //! talks to the store alone: it needs no right in Kubernetes.
 
 use std::{error::Error, fmt::Debug, path::Path, process::ExitCode};
@@ -27,6 +27,7 @@ use super::{
     Amcheck, Trial, Verified, VerifyError,
     dump::dump_by_restore,
     failure::describe_failure,
+    read_back::read_back,
     stall::{await_stall, observe_moved_bytes},
     verify_by_restore,
 };
@@ -44,10 +45,13 @@ pub fn run(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
     run_job(
         config_file,
         |config: &VerifyJobConfig| config,
-        async |_, store, trial, cancel| {
-            let verified =
-                look_twice(&trial.data, async || verify_by_restore(store, trial, cancel.clone()).await).await?;
-            Ok(summarize(&verified, trial.statements.len()))
+        async |config, store, cancel| {
+            if config.only_reads {
+                return look_twice(&config.data, async || read_back(store, config, cancel.clone()).await).await;
+            }
+            let trial = &build_trial(config)?;
+            let looks = look_twice(&trial.data, async || verify_by_restore(store, trial, cancel.clone()).await);
+            Ok(summarize(&unless_stalled(looks).await?, trial.statements.len()))
         },
     )
 }
@@ -60,14 +64,16 @@ pub fn run_dump(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
     run_job(
         config_file,
         |config: &DumpJobConfig| &config.restore,
-        async |config, store, trial, cancel| dump_by_restore(store, trial, &config.order, cancel).await,
+        async |config, store, cancel| {
+            unless_stalled(dump_by_restore(store, &build_trial(&config.restore)?, &config.order, cancel)).await
+        },
     )
 }
 
 fn run_job<Config: DeserializeOwned, Summary: Clone + Debug + Serialize>(
     config_file: &Path,
     find_restore: fn(&Config) -> &VerifyJobConfig,
-    work: impl AsyncFnOnce(&Config, &ObjectStore, &Trial, CancellationToken) -> Result<Summary, VerifyError>,
+    work: impl AsyncFnOnce(&Config, &ObjectStore, CancellationToken) -> Result<Summary, VerifyError>,
 ) -> Result<ExitCode, Box<dyn Error>> {
     logs::start();
     let config: Config = match read_config(config_file) {
@@ -84,9 +90,9 @@ fn run_job<Config: DeserializeOwned, Summary: Clone + Debug + Serialize>(
     };
     let (runtime, restore) = (build_runtime()?, find_restore(&config));
     let mut has_begun = false;
-    let outcome = runtime.block_on(perform(restore.clone(), async |store, trial, cancel| {
+    let outcome = runtime.block_on(perform(restore, async |store, cancel| {
         has_begun = true;
-        work(&config, store, trial, cancel).await
+        work(&config, store, cancel).await
     }));
     // A file that is still being written must not delay the end.
     runtime.shutdown_timeout(std::time::Duration::from_secs(2));
@@ -122,27 +128,25 @@ fn erase(data: &Path) {
 }
 
 async fn perform<Summary>(
-    config: VerifyJobConfig,
-    work: impl AsyncFnOnce(&ObjectStore, &Trial, CancellationToken) -> Result<Summary, VerifyError>,
+    config: &VerifyJobConfig,
+    work: impl AsyncFnOnce(&ObjectStore, CancellationToken) -> Result<Summary, VerifyError>,
 ) -> Result<Summary, VerifyError> {
     let cancel = CancellationToken::new();
     cancel_on_signal(&cancel);
     let store = ObjectStore::connect(&config.location.cluster.store).await.map_err(RestoreError::Store)?;
     let reached = cancel.run_until_cancelled(await_store(&store)).await.ok_or(RestoreError::Cancelled)?;
     reached.map_err(RestoreError::Store)?;
-    let store = store.with_retry_budget(LONG_RETRY_BUDGET, &cancel);
-    let trial = Trial {
-        location: config.location,
-        data: config.data,
-        sockets: config.sockets,
-        binaries: Binaries::observe()?,
-        preload: config.preload,
-        database: config.database,
-        statements: config.statements,
-        parallelism: config.parallelism,
-    };
+    work(&store.with_retry_budget(LONG_RETRY_BUDGET, &cancel), cancel).await
+}
+
+fn build_trial(config: &VerifyJobConfig) -> Result<Trial, VerifyError> {
+    let VerifyJobConfig { location, data, sockets, preload, database, statements, parallelism, .. } = config.clone();
+    Ok(Trial { location, data, sockets, binaries: Binaries::observe()?, preload, database, statements, parallelism })
+}
+
+async fn unless_stalled<T>(work: impl Future<Output = Result<T, VerifyError>>) -> Result<T, VerifyError> {
     tokio::select! {
-        outcome = work(&store, &trial, cancel) => outcome,
+        outcome = work => outcome,
         () = await_stall(observe_moved_bytes) => Err(VerifyError::Stalled),
     }
 }

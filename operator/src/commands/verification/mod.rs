@@ -10,6 +10,7 @@ pub mod dump;
 pub mod failure;
 mod files;
 pub mod job;
+mod read_back;
 mod server;
 mod stall;
 mod statements;
@@ -234,8 +235,7 @@ async fn verify_held(store: &ObjectStore, trial: &Trial, cancel: CancellationTok
             Ok((replayed, amcheck))
         })
         .await?;
-    let proven = cancel.run_until_cancelled(prove_later_wal(store, &trial.location.cluster, &restored.record)).await;
-    let later_gap = proven.ok_or(VerifyError::Cancelled)?.map_err(|error| VerifyError::LaterWal(Box::new(error)))?;
+    let later_gap = check_later_wal(store, &trial.location, &restored.record, &cancel).await?;
     let seconds = began.elapsed().as_secs_f64();
     Ok(Verified {
         record: restored.record,
@@ -246,6 +246,17 @@ async fn verify_held(store: &ObjectStore, trial: &Trial, cancel: CancellationTok
         later_gap,
         seconds,
     })
+}
+
+/// Reads the archive after the backup. Returns the first segment that it lacks.
+async fn check_later_wal(
+    store: &ObjectStore,
+    location: &BackupLocation,
+    record: &BackupRecord,
+    cancel: &CancellationToken,
+) -> Result<Option<String>, VerifyError> {
+    let proven = cancel.run_until_cancelled(prove_later_wal(store, &location.cluster, record)).await;
+    proven.ok_or(VerifyError::Cancelled)?.map_err(|error| VerifyError::LaterWal(Box::new(error)))
 }
 
 /// Restores, checks the files, starts PostgreSQL, does `work` with it, and stops it. `work` is told up to where WAL was replayed.

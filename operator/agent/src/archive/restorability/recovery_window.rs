@@ -141,6 +141,7 @@ async fn look_if_due(agent: &Agent, looks: &mut ArchiveScans, writer: &Writer) {
     looks.answer = Some(found.clone().map(|found| BackupCheck {
         place: found.summary.place,
         verdicts: found.judgement.verdicts.into_iter().collect(),
+        own_wal_only: found.judgement.own_wal_only,
     }));
     agent.board.update(|status| {
         status.archive.look_fault = fault;

@@ -18,6 +18,7 @@ fn build(credentials_secret: &str, spec: PostgresClusterSpec) -> Job {
     let input = AttemptJob {
         owner: owner(),
         made_by: Maker::User,
+        keeps_all_wal: false,
         attempt: 1,
         source_pod: "shop-0",
         primary: None,

@@ -54,6 +54,9 @@ pub struct BackupJobConfig {
     /// Who makes the backup.
     #[serde(default, skip_serializing_if = "Maker::is_unknown")]
     pub made_by: Maker,
+    /// `walRetention: All` was asked for.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_all_wal: bool,
 }
 
 impl BackupJobConfig {

@@ -59,6 +59,9 @@ pub struct ScheduleConfig {
     /// Ids of the Backups with `walRetention: Own`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub own_wal_only: Vec<String>,
+    /// Ids of the Backups with `walRetention: All`. All others keep what their `backup.json` says.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub all_wal: Vec<String>,
 }
 
 impl ScheduleConfig {
@@ -69,6 +72,7 @@ impl ScheduleConfig {
         Evidence {
             schedule: self.name.clone(),
             is_heir: self.is_heir,
+            is_automatic: self.is_automatic,
             cluster_created_at: Timestamp::from_second(self.cluster_created_at).unwrap_or(Timestamp::MAX),
             labelled: labelled.collect(),
             noted,

@@ -15,6 +15,9 @@ pub struct VerifyJobConfig {
     pub backup: String,
     /// Its UID: a Backup made again under the same name gets no status from this run.
     pub backup_uid: String,
+    /// The backup is read and checked, and not restored.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub only_reads: bool,
     /// Where it is restored to.
     pub data: PathBuf,
     /// Where the server's unix socket goes.

@@ -28,7 +28,7 @@ pub struct VerifySummary {
     pub files: u64,
     /// Bytes of these files.
     pub bytes: u64,
-    /// WAL was replayed up to here.
+    /// WAL was replayed up to here. Empty if the backup was only read.
     pub replayed_lsn: String,
     /// What pg_amcheck said.
     pub amcheck: String,
@@ -39,6 +39,14 @@ pub struct VerifySummary {
     /// The first segment that the archive lacks after the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub later_gap: Option<String>,
+}
+
+impl VerifySummary {
+    /// No PostgreSQL has started on it.
+    #[must_use]
+    pub fn was_only_read(&self) -> bool {
+        self.replayed_lsn.is_empty()
+    }
 }
 
 /// A dump that is stored.

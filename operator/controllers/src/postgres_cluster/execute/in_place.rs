@@ -1,15 +1,10 @@
 //! A restore in place or a major upgrade: asks an instance whether it can be done, and makes the Backup that follows it.
 
-use std::sync::Arc;
-
 use k8s_openapi::api::core::v1::Pod;
-use kube::{
-    ResourceExt,
-    api::{Patch, PostParams},
-};
+use kube::api::{Patch, PostParams};
 use pgherd_core::agent_api::{RestoreAnswer, UpgradeAnswer};
 use pgherd_crds::{
-    Backup, BackupSchedule, BackupSpec,
+    Backup, BackupSpec,
     names::{self, keys},
     v1alpha1::shared::LocalReference,
 };
@@ -23,7 +18,6 @@ use crate::{
         decide::changes::{Answered, ChangesMemory, Check, Question, judge_room},
         observe::ObservedPod,
     },
-    retention_rules::{is_automatic, label_backup_of},
     telemetry::error_chain,
 };
 
@@ -102,8 +96,7 @@ impl Round<'_> {
 
     /// One that is there was made by an earlier round.
     pub(super) async fn back_up(&mut self, name: &str) -> Result<(), ExecuteError> {
-        let schedules = self.context.stores.schedules.of_cluster(&self.cluster.namespace, &self.cluster.name);
-        let backup = build_backup(name, &self.cluster.name, &self.cluster.namespace, &schedules);
+        let backup = build_backup(name, &self.cluster.name, &self.cluster.namespace);
         match self.context.client.create(&backup, &PostParams::default()).await {
             Err(kube::Error::Api(status)) if status.is_already_exists() => {}
             outcome => {
@@ -132,7 +125,7 @@ fn read_reply<A>(pod: &ObservedPod, reply: Result<A, AgentCallError>, refused: f
 }
 
 /// It has no owner: a backup outlives its cluster.
-fn build_backup(name: &str, cluster: &str, namespace: &str, schedules: &[Arc<BackupSchedule>]) -> Backup {
+fn build_backup(name: &str, cluster: &str, namespace: &str) -> Backup {
     let spec = BackupSpec {
         cluster_ref: LocalReference { name: cluster.to_owned() },
         target: None,
@@ -148,29 +141,5 @@ fn build_backup(name: &str, cluster: &str, namespace: &str, schedules: &[Arc<Bac
             .map(|(key, value)| (key.to_owned(), value.to_owned()))
             .into(),
     );
-    // The automatic schedule deletes only its own backups. Any other one would stay for ever, with all WAL after it.
-    let automatic = schedules.iter().filter(|schedule| is_automatic(schedule));
-    backup.labels_mut().extend(automatic.flat_map(|schedule| label_backup_of(schedule)));
     backup
-}
-
-#[cfg(test)]
-mod tests {
-    use pgherd_core::backup::maker::Maker;
-    use serde_json::{from_value, json};
-
-    use super::*;
-    use crate::retention_rules::find_maker;
-
-    #[test]
-    fn the_backup_after_a_restore_belongs_to_the_automatic_schedule_and_to_no_other() {
-        let name = "shop-automatic".to_owned();
-        for (labels, expected) in
-            [(json!({keys::AUTOMATIC: "true"}), Maker::Automatic { name: name.clone() }), (json!({}), Maker::Operator)]
-        {
-            let spec = json!({"clusterRef": {"name": "shop"}, "schedule": "@daily"});
-            let schedule = from_value(json!({"metadata": {"name": name, "labels": labels}, "spec": spec})).unwrap();
-            assert_eq!(find_maker(&build_backup("shop-restored-3", "shop", "web", &[Arc::new(schedule)])), expected);
-        }
-    }
 }

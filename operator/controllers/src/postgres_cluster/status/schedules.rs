@@ -3,18 +3,13 @@
 use jiff::Timestamp;
 use kube::ResourceExt;
 use pgherd_crds::{
-    BackupSchedule, PostgresClusterStatus, Reason,
+    BackupSchedule, Reason,
     reasons::Urgency,
     v1alpha1::conditions::{DUMPED, READY, RETENTION_HEALTHY, SCHEDULES_HEALTHY, VERIFIED},
 };
 
 use super::{input::StatusInput, late_backups::find_overdue};
 use crate::condition::{Draft, Status};
-
-/// The first status of a cluster decides this, and all later ones keep it. So a cluster from 0.11.0 gets no schedule unasked.
-pub(super) fn is_automatic_by_default(published: &PostgresClusterStatus) -> bool {
-    published.automatic_backups_by_default || (published.effective.is_none() && published.system_id.is_none())
-}
 
 /// Only there while a schedule needs a person, or while all schedules are suspended. Without any schedule it is Unknown,
 /// because something else may create the Backups.

@@ -100,6 +100,7 @@ async fn converse(
         max_level: config.compression.and_then(|levels| levels.max_level),
         max_rate: config.max_rate,
         made_by: config.made_by.clone(),
+        keeps_all_wal: config.keeps_all_wal,
     };
     let request = Bytes::from(serde_json::to_vec(&request).map_err(AskError::Render)?);
     // The backup ends with its connection.
@@ -236,6 +237,7 @@ mod tests {
             by_hand_reason: None,
             local: None,
             made_by: Default::default(),
+            keeps_all_wal: false,
         };
         let (sender, receiver) = watch::channel(BackupProgress::default());
         let local = LocalConfig { agent_port: port };

@@ -87,6 +87,7 @@ fn build_options(order: LocalBackupOrder) -> Result<BackupOptions, pgherd_core::
     options.max_rate = request.max_rate;
     options.owner = Some(BackupOwner { id: request.backup_uid, attempt: request.attempt });
     options.made_by = request.made_by;
+    options.keeps_all_wal = request.keeps_all_wal;
     options.local = Some(LocalOptions { data: data.into(), readers: DEFAULT_READERS });
     options.fit(allowance, Beside::Server);
     Ok(options)

@@ -94,6 +94,9 @@ pub struct BackupArgs {
     /// A full backup once the chain has so many members.
     #[arg(long, requires = "incremental_from", default_value_t = DEFAULT_MAX_CHAIN)]
     pub max_chain: u32,
+    /// A schedule's retention keeps all WAL after this backup for as long as the backup exists, and not only the backup's own.
+    #[arg(long)]
+    pub keep_all_wal: bool,
 }
 
 impl BackupArgs {

@@ -1,4 +1,4 @@
-//! A new cluster that must not start empty, and the default of its automatic schedule.
+//! A new cluster that must not start empty.
 
 use kube::ResourceExt;
 use pgherd_core::agent_api::{Bootstrap, EmptyStartRefusal, FoundBackups, InstanceStatus, ResumeStatus};
@@ -106,14 +106,4 @@ fn a_store_that_fails_is_named_at_once_and_stalls_the_cluster_only_if_that_lasts
     assert!(condition(&status, "Ready").message.contains("https://s3: refused"));
     round.observed.pods[0].answer.as_mut().unwrap().health.repeated_error = Some("refused".to_owned());
     assert_eq!(value(&round.next(), "Stalled"), ("True", "WaitingForStore"));
-}
-
-#[test]
-fn only_a_cluster_without_an_earlier_status_gets_automatic_backups_by_default() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
-    round.cluster.status = PostgresClusterStatus::default();
-    assert!(round.next().automatic_backups_by_default && round.next().automatic_backups_by_default);
-    // A standby of an earlier release has a status, but no system identifier.
-    (round.cluster.status.automatic_backups_by_default, round.cluster.status.system_id) = (false, None);
-    assert!(!round.next().automatic_backups_by_default && !round.next().automatic_backups_by_default);
 }
