@@ -84,7 +84,7 @@ spec:
                 type: string
               incremental:
                 description: |-
-                  Stores only what has changed since the cluster's newest backup. This needs PostgreSQL 17.12, 18.7 or later, and
+                  Stores only what has changed since the cluster's newest backup. This needs PostgreSQL 17.13, 18.8, 19.1 or later, and
                   the parameter `summarize_wal`. If it is not possible, the backup is a full one, and `status.fullReason` says
                   why. Default: a full backup.
                 nullable: true
@@ -363,7 +363,7 @@ spec:
                     format: int64
                     type: integer
                   replayedLsn:
-                    description: The position up to which WAL was replayed.
+                    description: The position up to which WAL was replayed. It is empty if the backup was only read back.
                     type: string
                   statements:
                     description: How many statements returned true.

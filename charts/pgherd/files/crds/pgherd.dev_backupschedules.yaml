@@ -102,7 +102,7 @@ spec:
                 type: integer
               incremental:
                 description: |-
-                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.12, 18.7 and later). pgherd then turns the parameter summarize_wal on, unless you have set it. Default:
+                  Only what changed since the newest backup of the cluster, where that is possible (PostgreSQL 17.13, 18.8, 19.1 and later). pgherd then turns the parameter summarize_wal on, unless you have set it. Default:
                   full backups.
                 nullable: true
                 properties:
@@ -486,6 +486,10 @@ spec:
                   lastRunTime:
                     description: When that ended, RFC 3339.
                     format: date-time
+                    nullable: true
+                    type: string
+                  lastSuccessBackupId:
+                    description: The id of the backup that was last found good. The retention of the automatic schedule keeps it.
                     nullable: true
                     type: string
                   lastSuccessTime:

@@ -457,8 +457,8 @@ spec:
                   automatic:
                     description: |-
                       Whether the cluster gets the BackupSchedule `<cluster>-automatic` while no other schedule names it. That schedule
-                      runs daily and keeps 14 days. The first backup is made in either case. Default: true, but false for a cluster
-                      that was created before pgherd 0.12.0.
+                      runs daily, keeps 14 days, and reads its newest backup back once a week. The first backup is made in either case.
+                      Default: true.
                     nullable: true
                     type: boolean
                   compression:
@@ -1688,7 +1688,7 @@ spec:
                   force:
                     description: |-
                       Moves the writes although data may be missing, even if the source is gone. Such a move has no way back. It holds for one move,
-                      and for a further one only with a higher `attempt`.
+                      and for a further one only with a higher `attempt`. If it is set before the copy begins, it also needs a higher `attempt`.
                     nullable: true
                     type: boolean
                   from:
@@ -3818,9 +3818,6 @@ spec:
                   is no such problem.
                 nullable: true
                 type: string
-              automaticBackupsByDefault:
-                description: The default of `spec.backup.automatic` for this cluster. Absent means false.
-                type: boolean
               backup:
                 description: What can be restored from the object store; absent without one.
                 nullable: true
@@ -4803,6 +4800,13 @@ spec:
                     description: Whether the writes can go back to the source after they have moved here.
                     nullable: true
                     type: boolean
+                  ignoredForceAttempt:
+                    description: '`force` was set with this `attempt` before the copy began. It may be left from an earlier migration, so it has no effect.'
+                    format: int64
+                    maximum: 4294967295.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
                   lagBytes:
                     description: The WAL that the following server has yet to apply, in bytes, and rounded down.
                     format: int64
