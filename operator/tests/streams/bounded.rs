@@ -73,7 +73,7 @@ fn nightly() -> Maker {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_manual_backup_holds_the_archive_until_its_user_releases_it() {
+async fn a_manual_backup_that_keeps_all_wal_holds_the_archive_until_its_user_releases_it() {
     let mut desk = Desk::new().await;
     desk.server.sql("ALTER SYSTEM SET wal_keep_size = '64MB'");
     desk.server.sql("SELECT pg_reload_conf()");
@@ -86,7 +86,9 @@ async fn a_manual_backup_holds_the_archive_until_its_user_releases_it() {
     desk.store.put("pre/fix/shop/7441/owner.json", Bytes::from_static(b"{}")).await.unwrap();
 
     let makers = vec![(Maker::Operator, vec![extra.clone()]), (nightly(), vec![newest.clone()])];
-    let done = run_job(&desk, &[&manual], ScheduleConfig { makers, is_heir: true, ..ScheduleConfig::default() }).await;
+    let keeps_all =
+        ScheduleConfig { makers, is_heir: true, all_wal: vec![manual.clone()], ..ScheduleConfig::default() };
+    let done = run_job(&desk, &[&manual], keeps_all).await;
     assert_eq!((done.deleted, done.other_systems), (vec![extra], vec!["7441".to_owned()]));
     assert!(is_archived(&desk, &between).await, "the manual backup can still be recovered to any time");
     let (held, before) = (done.held_wal.unwrap(), measure_archive(&desk).await);

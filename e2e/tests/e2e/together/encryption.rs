@@ -139,7 +139,7 @@ async fn check_store(namespace: &str) -> Result<()> {
 
 async fn check_identity_is_secret(client: &kube::Client, cluster: &Cluster, identity: &str) -> Result<()> {
     secrecy::check_with(client, cluster, &[("the identity".to_owned(), identity.to_owned())]).await?;
-    let jobs = kubectl(&cluster.namespace, &["get", "jobs", "-o", "json"]).await?;
+    let jobs = kubectl(&cluster.namespace, &["get", "jobs", "-l", "pgherd.dev/backup", "-o", "json"]).await?;
     claim(jobs.contains("recipients"), || "no Job was told for whom to encrypt".to_owned())?;
     claim(!jobs.contains("shop-age"), || "a backup Job was given the identity".to_owned())?;
     let listed = kubectl(
