@@ -1,13 +1,9 @@
 # PgBouncer in front of the primary, for many short connections. The Secret `shop-app` leads to its Service `shop-pooler`.
 # In mode Transaction, a switchover is only a pause for clients. Read what this mode can't do in docs/pooler.md.
-# The default image has a flaw in that mode, so these poolers serve in mode Session until you give them an image with PgBouncer 1.26.2 or
-# later, or accept the flaw.
 apiVersion: pgherd.dev/v1alpha1
 kind: PostgresCluster
 metadata:
   name: shop
-  # annotations:
-  #   pgherd.dev/accept-pooler-flaw: CVE-2026-145683    # only if all roles trust each other
 spec:
   version: 17
   instances: 3
@@ -24,7 +20,6 @@ spec:
   pooler:
     mode: Transaction
     resetAfterTransaction: true # false is faster, but a client then inherits the session of the client before it
-    # image: registry.example.com/pgbouncer:1.26.2      # the chart's value poolerImage sets it for all poolers
     instances: 2
     parameters:
       default_pool_size: 25     # server connections for each role and database, in each pooler pod

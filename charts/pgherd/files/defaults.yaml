@@ -18,9 +18,8 @@ postgresImages:
   "19": docker.io/library/postgres:19.0-trixie
 
 # Image with PgBouncer, for clusters with `spec.pooler`.
-# Set 1.26.2 or later as soon as your registry has it. Before that, in mode Transaction, a client that has logged in
-# can run SQL as another role (CVE-2026-145683), so new poolers refuse that mode. A change replaces the poolers' pods one by one.
-poolerImage: ghcr.io/cloudnative-pg/pgbouncer:1.26.1
+# The mode Transaction needs 1.26.2 or later (CVE-2026-145683). A change replaces the poolers' pods one by one.
+poolerImage: ghcr.io/cloudnative-pg/pgbouncer:1.26.2
 
 watch:
   # Namespaces with PostgresClusters. Empty: all. With a list, the operator gets Roles there instead of a ClusterRole.

@@ -14,7 +14,7 @@ use clap::Args;
 pub type ImageMap = BTreeMap<u32, String>;
 
 /// The same as `poolerImage` of the chart.
-const POOLER_IMAGE: &str = "ghcr.io/cloudnative-pg/pgbouncer:1.26.1";
+const POOLER_IMAGE: &str = "ghcr.io/cloudnative-pg/pgbouncer:1.26.2";
 
 /// A round mostly waits for the API server, so these are more than there are processors.
 pub const ROUNDS_AT_ONCE: u16 = 64;
@@ -187,6 +187,11 @@ mod tests {
         let values: serde_json::Value =
             yaml_serde::from_str(include_str!("../../../charts/pgherd/values.yaml")).unwrap();
         assert_eq!(values["poolerImage"], POOLER_IMAGE);
+        let (_, version) = POOLER_IMAGE.rsplit_once(':').unwrap();
+        assert!(
+            !pgherd_core::agent_api::lets_clients_change_roles(version),
+            "the default refuses the mode Transaction"
+        );
         for (major, image) in parse(&values["postgresImages"].to_string()).unwrap() {
             let minor = image.split_once(&format!(":{major}.")).and_then(|(_, rest)| rest.strip_suffix("-trixie"));
             assert!(minor.is_some_and(|minor| minor.parse::<u32>().is_ok()), "{image}");
