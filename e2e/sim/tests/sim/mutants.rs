@@ -265,5 +265,6 @@ pub(crate) fn report_unsealed(agent: &Agent, term: Term) -> Option<SealReport> {
         replayed_lsn: status.replayed_lsn,
         archive: ArchiveFinding::NotAsked,
         origin: None,
+        is_damaged: false,
     })
 }

@@ -176,6 +176,7 @@ fn build_report(agent: &Agent, term: Term, sample: &Sample) -> Result<SealReport
         history,
         received_lsn: sample.received,
         replayed_lsn: sample.replayed,
+        is_damaged: agent.board.status().health.checksum_failures > 0,
     })
 }
 

@@ -84,6 +84,9 @@ pub struct SealReport {
     /// The origin that its timeline's history names. None for a database that began with initdb.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<String>,
+    /// Pages of its data directory have failed their checksum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_damaged: bool,
 }
 
 impl SealReport {

@@ -109,6 +109,7 @@ mod tests {
             replayed_lsn: Lsn(END),
             archive: ArchiveFinding::NotAsked,
             origin: None,
+            is_damaged: false,
         }
     }
 

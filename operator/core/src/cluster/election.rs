@@ -416,15 +416,15 @@ impl<'a> Ballot<'a> {
     }
 }
 
-/// The order of candidates on one history, the greatest wins: the timeline, how far it reaches; then anyone before the
-/// holder that is being replaced, then whom a handover asks for, then the lowest ordinal.
-type Rank<'a> = (TimelineId, Lsn, bool, bool, Reverse<(u64, &'a str)>);
+/// The order of candidates on one history, the greatest wins: the timeline, how far it reaches; then one without known
+/// damage, then anyone before the holder that is being replaced, then whom a handover asks for, then the lowest ordinal.
+type Rank<'a> = (TimelineId, Lsn, bool, bool, bool, Reverse<(u64, &'a str)>);
 
 fn rank<'a>(register: &Register, report: &'a SealReport) -> Rank<'a> {
     let holder = register.is_holder(&report.member);
     let target = register.handover.as_ref().and_then(|handover| handover.target.as_deref());
     let preferred = target == Some(report.pod.as_str());
-    (report.history.timeline, report.reach(), !holder, preferred, Reverse(pod_order(&report.pod)))
+    (report.history.timeline, report.reach(), !report.is_damaged, !holder, preferred, Reverse(pod_order(&report.pod)))
 }
 
 fn compare(report: &SealReport, other: &SealReport) -> Relation {

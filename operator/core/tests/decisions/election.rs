@@ -62,6 +62,7 @@ fn report(ordinal: u32, lsn: u64) -> SealReport {
         replayed_lsn: Lsn(lsn),
         archive: ArchiveFinding::NotAsked,
         origin: None,
+        is_damaged: false,
     }
 }
 
@@ -387,4 +388,11 @@ fn after_a_clean_stop_one_voter_that_has_the_last_record_is_enough() {
     let rules = ElectionRules { last: Position::end(Lsn(1000)), max_lag: None, ..ElectionRules::default() };
     assert!(matches!(elect(&crashed, &[report(2, 1120)], rules), Election::Blocked { .. }));
     assert_eq!(register_claimed(&stopped, "shop-2", "uid-2", &member(2)).shutdown_lsn, None);
+}
+
+#[test]
+fn a_replica_with_damaged_pages_wins_only_if_it_has_more_wal() {
+    let damaged = |lsn| SealReport { is_damaged: true, ..report(1, lsn) };
+    let choose = |first| winner(&register(set(&[1, 2], 1)), &[first, report(2, 1000)]).0;
+    assert_eq!([report(1, 1000), damaged(1000), damaged(1001)].map(choose), ["shop-1", "shop-2", "shop-1"]);
 }

@@ -147,6 +147,7 @@ fn seal(ordinal: u32, lsn: u64) -> SealReport {
         replayed_lsn: Lsn(lsn),
         archive: ArchiveFinding::NotAsked,
         origin: None,
+        is_damaged: false,
     }
 }
 

@@ -82,6 +82,7 @@ impl Scene {
             replayed_lsn: Lsn(lsn),
             archive: ArchiveFinding::NotAsked,
             origin: None,
+            is_damaged: false,
         };
         let sealed = self.sealed.iter().map(|index| report(*index, self.flushed[*index]));
         sealed.chain(self.outsider.map(|lsn| report(7, lsn))).collect()

@@ -72,6 +72,7 @@ fn is_elected(register: &Register, sealing: &BTreeSet<u32>, lsn: u64) -> bool {
         replayed_lsn: Lsn(lsn),
         archive: ArchiveFinding::NotAsked,
         origin: None,
+        is_damaged: false,
     };
     let reports: Vec<SealReport> = sealing.iter().map(report).collect();
     matches!(elect(&sealed, &reports, ElectionRules::default()), Election::Winner { .. })

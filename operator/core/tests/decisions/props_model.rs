@@ -279,6 +279,7 @@ impl Cluster {
                 replayed_lsn: Lsn(member.log.len() as u64),
                 archive: ArchiveFinding::NotAsked,
                 origin: None,
+                is_damaged: false,
             }
         };
         let reports: Vec<SealReport> = promising.iter().map(report).collect();

@@ -321,6 +321,7 @@ fn report(ordinal: u32, lsn: u64) -> SealReport {
         replayed_lsn: Lsn(lsn),
         archive: ArchiveFinding::NotAsked,
         origin: None,
+        is_damaged: false,
     }
 }
 

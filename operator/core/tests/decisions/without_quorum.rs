@@ -98,6 +98,7 @@ impl Case {
             replayed_lsn: Lsn(lsn),
             archive: ArchiveFinding::NotAsked,
             origin: None,
+            is_damaged: false,
         };
         self.decide(&register, Some(&positions.iter().map(report).collect::<Vec<_>>()))
     }

@@ -161,6 +161,7 @@ fn report(answer: &Answer, sealed_term: Term) -> SealReport {
         replayed_lsn: position,
         archive: ArchiveFinding::NotAsked,
         origin: None,
+        is_damaged: false,
     }
 }
 

@@ -155,6 +155,7 @@ impl Instance {
             replayed_lsn: status.replayed_lsn,
             archive: ArchiveFinding::NotAsked,
             origin: None,
+            is_damaged: false,
         };
         status.sealed_term = term;
         if status.postgres_up {

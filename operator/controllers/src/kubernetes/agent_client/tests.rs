@@ -39,6 +39,7 @@ fn report(pod: &str) -> String {
         replayed_lsn: lsn,
         archive: ArchiveFinding::NotAsked,
         origin: None,
+        is_damaged: false,
     };
     serde_json::to_string(&report).unwrap()
 }

@@ -258,6 +258,7 @@ pub(crate) fn sealed(ordinal: u32, lsn: u64) -> SealReport {
         replayed_lsn: Lsn(lsn),
         archive: ArchiveFinding::NotAsked,
         origin: None,
+        is_damaged: false,
     }
 }
 

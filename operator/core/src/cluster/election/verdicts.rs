@@ -83,6 +83,9 @@ impl Ballot<'_> {
             {
                 format!("the former primary, {} apart; the voters can decide without it", render_bytes(bytes))
             }
+            Relation::Same if report.is_damaged && !winner.is_damaged => {
+                format!("level with {}, but its pages have failed their checksum", winner.pod)
+            }
             Relation::Same if self.is_target(winner) => {
                 format!("level with {}, which the switchover asks for", winner.pod)
             }
