@@ -384,6 +384,10 @@ pub struct Failover {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 8))]
     pub stall_timeout: Option<String>,
+    /// In mode `Required`, a replica takes over without waiting until a primary that is cut off has stopped itself. The failover is
+    /// about 4 seconds shorter, and clients of the old primary can read old data for about 2 seconds. Default: false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow_stale_reads: Option<bool>,
 }
 
 /// Where a new replica gets its data. `Auto`: from the newest backup if that is usable and faster, otherwise from a

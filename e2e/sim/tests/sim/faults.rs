@@ -438,7 +438,7 @@ impl Targets {
             Fault::Freeze(_) => world.thaw(node_of(ordinal)),
             Fault::FreezeWithClock(_) => {
                 hold_clock_back(node_of(ordinal), planned.lasts);
-                world.thaw(node_of(ordinal));
+                world.thaw_with_clock(node_of(ordinal));
             }
             Fault::FreezeZone(zone) => self.list_nodes(zone).for_each(|node| world.thaw(node)),
             Fault::FreezeWithOperator => {

@@ -273,6 +273,13 @@ impl World {
         self.running().iter().filter(|i| i.scope.node == node).for_each(|i| i.scope.thaw());
     }
 
+    /// The node's clock has stood still too, so its fence may have all of its time left.
+    pub(crate) fn thaw_with_clock(&self, node: Node) {
+        self.thaw(node);
+        let fence = Duration::from_millis(pgherd_core::agent_api::Timings::default().fence_ms);
+        self.thawed_at.lock().unwrap().insert(node, elapsed() + fence);
+    }
+
     /// A cluster that is created on old volumes counts on from their terms, so it uses some terms a second time.
     pub(crate) fn forget_terms(&self) {
         self.acknowledged.lock().unwrap().by_term.clear();
@@ -302,7 +309,7 @@ impl World {
     pub(crate) fn check_read(&self, term: Term, pod: &str) {
         let newest = self.acknowledged.lock().unwrap().by_term.keys().next_back().copied();
         let Some(newest) = newest.filter(|newest| *newest > term) else { return };
-        if self.mode != Mode::Required && !self.has_just_thawed(pod) {
+        if !self.has_just_thawed(pod) {
             self.violate(format!("I25: {pod} answers a read in term {term} after term {newest} has begun to commit"));
         }
     }

@@ -19,8 +19,14 @@ use pgherd_core::{
 use tokio::time::{Instant, sleep};
 
 /// Short, so that the test is; the relations are those of the real ones.
-const TIMINGS: Timings =
-    Timings { renew_ms: 500, fence_ms: 3_000, take_over_ms: 12_000, silence_ms: 4_000, stall_ms: 4_000 };
+const TIMINGS: Timings = Timings {
+    renew_ms: 500,
+    fence_ms: 3_000,
+    take_over_ms: 12_000,
+    silence_ms: 4_000,
+    stall_ms: 4_000,
+    allows_stale_reads: false,
+};
 
 fn cluster(instances: u32) -> Cluster {
     let mut cluster = Cluster::new(MemoryRegister::new(new_register(1)), instances);

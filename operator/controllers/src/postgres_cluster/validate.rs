@@ -316,7 +316,8 @@ fn validate_timings(spec: &PostgresClusterSpec, delay_ms: u64, problems: &mut Pr
     if stall_ms < SHORTEST_MS {
         problems.add(FIELD, "must be 5s or longer, because a shorter stall can't be told from a busy moment");
     }
-    Timings { stall_ms: stall_ms.saturating_add(delay_ms), ..usual }
+    let allows_stale_reads = spec.failover.as_ref().is_some_and(|failover| failover.allow_stale_reads == Some(true));
+    Timings { stall_ms: stall_ms.saturating_add(delay_ms), allows_stale_reads, ..usual }
 }
 
 fn validated_scheduling(spec: &PostgresClusterSpec) -> Scheduling {

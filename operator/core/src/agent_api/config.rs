@@ -28,6 +28,9 @@ pub struct Timings {
     /// A stalled primary is kept for this long although a healthy replica could take over.
     #[serde(default = "default_stall_ms", skip_serializing_if = "is_default_stall_ms")]
     pub stall_ms: u64,
+    /// In `Required` mode: a successor does not wait for `fence_ms`, so the former primary may still answer reads.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allows_stale_reads: bool,
 }
 
 fn default_stall_ms() -> u64 {
@@ -40,7 +43,14 @@ fn is_default_stall_ms(stall_ms: &u64) -> bool {
 
 impl Default for Timings {
     fn default() -> Self {
-        Self { renew_ms: 2_000, fence_ms: 8_000, take_over_ms: 12_000, silence_ms: 4_000, stall_ms: default_stall_ms() }
+        Self {
+            renew_ms: 2_000,
+            fence_ms: 8_000,
+            take_over_ms: 12_000,
+            silence_ms: 4_000,
+            stall_ms: default_stall_ms(),
+            allows_stale_reads: false,
+        }
     }
 }
 

@@ -22,7 +22,7 @@ pub fn find_fence_wait_ms(
     let register = view.register;
     let has_sealed = reports.iter().any(|it| register.is_holder(&it.member) && it.sealed_term == register.seal_term)
         || view.holder_pod().and_then(|pod| pod.status).is_some_and(|it| it.sealed_term >= register.seal_term);
-    if !mode.awaits_fence() || register.released || !register.is_taken_up() || has_sealed {
+    if !mode.awaits_fence(timings) || register.released || !register.is_taken_up() || has_sealed {
         return 0;
     }
     timings.fence_ms.saturating_add(KILL_MS).saturating_sub(observation.lease_unchanged_ms())

@@ -2,6 +2,7 @@
 //! what may be given up.
 
 use super::register::Register;
+use crate::agent_api::Timings;
 
 /// The user's `synchronous.mode`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -26,7 +27,11 @@ impl Mode {
     /// A successor begins only when the former primary answers no read any more (I25). Mode `Off` gets that from the time for which it
     /// waits before it suspects a primary.
     #[must_use]
-    pub fn awaits_fence(self) -> bool {
-        self == Self::Preferred
+    pub fn awaits_fence(self, timings: &Timings) -> bool {
+        match self {
+            Self::Off => false,
+            Self::Preferred => true,
+            Self::Required => !timings.allows_stale_reads,
+        }
     }
 }

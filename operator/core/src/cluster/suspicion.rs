@@ -155,7 +155,10 @@ impl HolderWatch<'_> {
     /// renews although nobody hears it, so its seal does not wait.
     fn fence_left_ms(&self) -> u64 {
         let may_serve = self.view.register.is_taken_up();
-        if !self.mode.awaits_fence() || !may_serve || self.observation.is_renewed_despite_silence(&self.holder.pod) {
+        if !self.mode.awaits_fence(self.timings)
+            || !may_serve
+            || self.observation.is_renewed_despite_silence(&self.holder.pod)
+        {
             return 0;
         }
         self.timings.fence_ms.saturating_sub(self.observation.lease_unchanged_ms())

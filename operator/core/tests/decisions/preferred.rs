@@ -95,7 +95,10 @@ fn a_successor_waits_for_the_fence_unless_the_former_primary_is_known_to_be_down
     let wait = |mode, register, pods: &_| {
         find_fence_wait_ms(mode, &view(register, pods), &[], &observation, &Timings::default())
     };
-    assert_eq!([Mode::Preferred, Mode::Required].map(|mode| wait(mode, &sealed, &pods)), [5_000, 0]);
+    assert_eq!([Mode::Preferred, Mode::Required].map(|mode| wait(mode, &sealed, &pods)), [5_000, 5_000]);
+    let hasty = Timings { allows_stale_reads: true, ..Timings::default() };
+    let wait_on_request = |mode| find_fence_wait_ms(mode, &view(&sealed, &pods), &[], &observation, &hasty);
+    assert_eq!([Mode::Preferred, Mode::Required].map(wait_on_request), [5_000, 0]);
     let released = Register { released: true, ..sealed.clone() };
     assert_eq!(wait(Mode::Preferred, &released, &pods), 0);
     pods.get_mut("c-0").and_then(|pod| pod.status.as_mut()).expect("its answer").sealed_term = Term(3);

@@ -80,7 +80,9 @@ impl Round<'_> {
         let next = Register { failover: Some(note.clone()), ..register_sealed(&seen.register) };
         let is_renewing = memory.observation.as_ref().is_some_and(|it| it.is_renewed_despite_silence(&note.from));
         let is_unrenewed = reason == SuspicionReason::LeaseExpired
-            || (find_mode(self.cluster).awaits_fence() && reason != SuspicionReason::Released && !is_renewing);
+            || (find_mode(self.cluster).awaits_fence(&self.cluster.timings)
+                && reason != SuspicionReason::Released
+                && !is_renewing);
         let written = match &self.observed.register {
             Some(stored) if is_unrenewed => self.replace_exactly(&stored.clone(), &next).await?,
             _ => self.replace_if_same(&seen.register, &next).await?,
