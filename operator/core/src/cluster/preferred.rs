@@ -13,6 +13,9 @@ use super::{
 /// A voter that is missing for less than this, in milliseconds, is still waited for. Its primary may be the one that is failing.
 pub const MISSING_MS: u64 = 3_000;
 
+/// A voter whose replay is this many milliseconds behind that of the best replica lags. A burst of WAL delays all replicas alike.
+pub const LAGGING_MS: u64 = 10_000;
+
 /// What a replica shares with the primary. The further away it is, the less likely both are lost together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Distance {
@@ -29,10 +32,21 @@ pub enum Distance {
 pub enum Presence {
     /// It streams, and keeps up.
     Confirming,
+    /// It confirms commits, but a failover would wait for its replay.
+    Lagging,
     /// It does not stream, and nothing says why.
     Missing,
     /// It is about to stop or to be removed, or it is too slow.
     Unfit,
+}
+
+impl Presence {
+    /// Of a replica that confirms commits, and whose replay is `behind_ms` behind that of the best one. It must come closer to get a
+    /// vote than to keep one, so that the voters don't change back and forth.
+    #[must_use]
+    pub fn of_replay(behind_ms: u64, votes: bool) -> Self {
+        if behind_ms < if votes { LAGGING_MS } else { LAGGING_MS / 4 } { Self::Confirming } else { Self::Lagging }
+    }
 }
 
 /// A replica that answers, or a voter that does not.
@@ -70,7 +84,7 @@ impl Attendance {
 /// The set that the primary should apply.
 ///
 /// The furthest replicas vote. A nearer one votes only where `wanted` needs it, because a failover would need it too, and it may be
-/// lost with the primary. W rises at once, and falls for a missing voter only after [`MISSING_MS`].
+/// lost with the primary. The same holds for one that lags, unless all others are on the primary's node. W rises at once, and falls for a missing voter only after [`MISSING_MS`].
 #[must_use]
 pub fn choose_voters(
     wanted: u32,
@@ -81,11 +95,14 @@ pub fn choose_voters(
 ) -> VoterSet {
     let count = |voters: &[Voter]| u32::try_from(voters.len()).unwrap_or(u32::MAX).min(wanted);
     let votes = |replica: &Replica| in_force.voters.contains(&replica.voter);
-    let mut confirming: Vec<&Replica> = replicas.iter().filter(|it| it.presence == Presence::Confirming).collect();
-    confirming.sort_by_key(|it| (Reverse(it.distance), !votes(it), pod_order(&it.voter.pod)));
-    let furthest = confirming.iter().filter(|it| it.distance == confirming[0].distance).count();
+    let is_there = |it: &&Replica| matches!(it.presence, Presence::Confirming | Presence::Lagging);
+    let rank =
+        |it: &Replica| (it.distance == Distance::SameNode, it.presence == Presence::Lagging, Reverse(it.distance));
+    let mut confirming: Vec<&Replica> = replicas.iter().filter(is_there).collect();
+    confirming.sort_by_key(|it| (rank(it), !votes(it), pod_order(&it.voter.pod)));
+    let best = confirming.iter().filter(|it| rank(it) == rank(confirming[0])).count();
     let mut voters: Vec<Voter> =
-        confirming.iter().take(furthest.max(wanted as usize)).map(|replica| replica.voter.clone()).collect();
+        confirming.iter().take(best.max(wanted as usize)).map(|replica| replica.voter.clone()).collect();
     let there = count(&voters);
     let expected = replicas.iter().filter(|it| votes(it) && attendance.is_briefly_missing(&it.voter.member, now_ms));
     voters.extend(expected.map(|replica| replica.voter.clone()));

@@ -10,7 +10,7 @@ use pgherd_core::{
             Attendance,
             Distance::{self, OtherNode, OtherZone, SameNode},
             MISSING_MS,
-            Presence::{self, Confirming, Missing, Unfit},
+            Presence::{self, Confirming, Lagging, Missing, Unfit},
             Replica, choose_voters, register_without_absent_voters,
         },
         quorum::{may_replace_pending, plan_set},
@@ -36,6 +36,19 @@ fn choose(wanted: u32, in_force: &VoterSet, replicas: &[(Distance, Presence)], m
     let replicas: Vec<Replica> = (1..).zip(replicas).map(replica).collect();
     let attendance = Attendance::default().update(0, &replicas).update(ms, &replicas);
     choose_voters(wanted, in_force, &replicas, &attendance, ms)
+}
+
+#[test]
+fn a_replica_that_lags_votes_only_where_no_other_one_can() {
+    let both = set(&[1, 2], 1);
+    assert_eq!(choose(1, &both, &[(OtherNode, Confirming), (OtherZone, Lagging)], 0), set(&[1], 1));
+    assert_eq!(choose(2, &both, &[(OtherNode, Confirming), (OtherNode, Lagging)], 0), set(&[1, 2], 2));
+    assert_eq!(choose(1, &both, &[(OtherNode, Unfit), (OtherNode, Lagging)], 0), set(&[2], 1));
+    assert_eq!(
+        choose(1, &both, &[(SameNode, Confirming), (OtherNode, Lagging)], 0),
+        set(&[2], 1),
+        "one node is no safety"
+    );
 }
 
 #[test]

@@ -68,7 +68,24 @@ fn observe_replicas(input: &PlanInput<'_>) -> Option<Vec<Replica>> {
         let presence = pod.map_or(Presence::Unfit, |pod| find_presence(input, primary, &voter, pod));
         Replica { voter, distance, presence }
     };
-    Some(known.into_iter().map(describe).collect())
+    let mut replicas: Vec<Replica> = known.into_iter().map(describe).collect();
+    note_lagging(input, &mut replicas);
+    Some(replicas)
+}
+
+/// Compares the replay of the replicas that confirm commits.
+fn note_lagging(input: &PlanInput<'_>, replicas: &mut [Replica]) {
+    let find_lag_ms = |replica: &Replica| {
+        let status = input.observed.pod(&replica.voter.pod)?.status()?;
+        status.health.lag.filter(|_| replica.presence == Presence::Confirming).map(|lag| lag.ms)
+    };
+    let Some(best_ms) = replicas.iter().filter_map(find_lag_ms).min() else { return };
+    for replica in replicas {
+        if let Some(lag_ms) = find_lag_ms(replica) {
+            let votes = input.view.register.quorum_to_apply().voters.contains(&replica.voter);
+            replica.presence = Presence::of_replay(lag_ms - best_ms, votes);
+        }
+    }
 }
 
 fn find_distance(observed: &Observed, primary: &ObservedPod, replica: &ObservedPod) -> Distance {
@@ -109,6 +126,8 @@ fn is_ending(pod: &ObservedPod) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use pgherd_core::agent_api::ReplicaLag;
+
     use super::*;
     use crate::postgres_cluster::{
         decide::{Action, Plan, changes::PlannedAction, decide},
@@ -136,6 +155,22 @@ mod tests {
         assert_eq!(plan(&cluster, &seen).voters, Some(voters(&[2], 1)));
         seen.pods[2].node = seen.pods[0].node.clone();
         assert_eq!(plan(&cluster, &seen).voters, Some(voters(&[1, 2], 1)));
+    }
+
+    #[test]
+    fn a_replica_whose_replay_lags_behind_another_loses_its_vote_but_a_burst_changes_nothing() {
+        let choose = |lags_ms: [u64; 2], in_force: &[u32]| {
+            let (cluster, mut seen) = (validated(MINIMAL), settled(at(1), "1", 1));
+            seen.register.as_mut().unwrap().view.register.quorum = voters(in_force, 1);
+            for (pod, ms) in seen.pods[1..].iter_mut().zip(lags_ms) {
+                pod.answer.as_mut().unwrap().health.lag = Some(ReplicaLag { ms, ..ReplicaLag::default() });
+            }
+            plan(&cluster, &seen).voters.unwrap()
+        };
+        assert_eq!(choose([0, 20_000], &[1, 2]), voters(&[1], 1));
+        assert_eq!(choose([55_000, 60_000], &[1, 2]), voters(&[1, 2], 1));
+        assert_eq!(choose([0, 5_000], &[1]), voters(&[1], 1), "it has not caught up yet");
+        assert_eq!(choose([0, 1_000], &[1]), voters(&[1, 2], 1));
     }
 
     #[test]
