@@ -126,6 +126,17 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: '{alertname="PostgresClaimDeleted", cluster="shop"}', value: 1}]
 
+  - name: a primary that writes alone raises an alert, but not while its replica restarts
+    interval: 1m
+    input_series:
+      - {series: 'pgherd_leader{pod="pgherd-a"}', values: '1x20'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="shop",reason="WritesAlone"}', values: '1x20'}
+      - {series: 'pgherd_cluster_attention{namespace="web",cluster="wiki",reason="WritesAlone"}', values: '_x12 1x8'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 16m
+        exp_samples: [{labels: '{alertname="PostgresWritesAlone", cluster="shop"}', value: 1}]
+
   - name: a word that needs the user raises one alert, unless it ends within five minutes
     interval: 1m
     input_series:

@@ -154,6 +154,14 @@ groups:
           summary: "The source of {{ $labels.namespace }}/{{ $labels.cluster }} keeps {{ $value | humanize1024 }}B of WAL for the migration"
           description: "That WAL can fill the source's disk. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
           runbook_url: "docs/alerts.md#postgresmigrationkeepswal"
+      - alert: PostgresWritesAlone
+        expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="WritesAlone"}) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The commits of {{ $labels.namespace }}/{{ $labels.cluster }} are on one disk"
+          description: "No replica confirms them, so a failover would wait for this primary. Run `kubectl pgherd explain {{ $labels.cluster }} -n {{ $labels.namespace }}`."
+          runbook_url: "docs/alerts.md#postgreswritesalone"
       - alert: PostgresClaimDeleted
         expr: max by (namespace, cluster) (pgherd_cluster_attention{reason="ClaimDeleted"}) == 1
         for: 1m

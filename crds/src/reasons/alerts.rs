@@ -5,7 +5,7 @@ const LOG: &str = "`kubectl logs POD -c postgres`";
 const OPERATOR_LOG: &str = "`kubectl logs -n pgherd-system deploy/pgherd --all-pods`";
 
 /// Name, meaning and what to type, in the chart's order.
-pub(super) const ALERTS: [(&str, &str, &str); 37] = [
+pub(super) const ALERTS: [(&str, &str, &str); 38] = [
     ("PostgresWithoutPrimary", "the cluster has taken [no writes](troubleshoot.md#no-primary) for a minute", EXPLAIN),
     ("PostgresFailoverBlocked", "[no instance may become the primary](troubleshoot.md#no-primary)", EXPLAIN),
     ("PostgresClusterNotReady", "the cluster has not been Ready for 15 minutes", EXPLAIN),
@@ -72,6 +72,11 @@ pub(super) const ALERTS: [(&str, &str, &str); 37] = [
         "PostgresMigrationKeepsWal",
         "a [hosted source](move-from-hosted.md#the-wal-on-the-source) keeps a growing amount of WAL for a migration",
         "check the source's free space, and read `status.migration`: `kubectl describe pgc CLUSTER`",
+    ),
+    (
+        "PostgresWritesAlone",
+        "for 15 minutes, [no replica has confirmed commits](high-availability.md#which-replicas-vote), so they are on one disk",
+        EXPLAIN,
     ),
     (
         "PostgresClaimDeleted",

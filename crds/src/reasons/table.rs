@@ -212,6 +212,8 @@ reasons! {
         "restore a backup beside the cluster, and compare the data: `kubectl pgherd restore CLUSTER --to TIME`";
     ErrorRepeats => NeedsYou, "an instance has met an error at every attempt for over a minute",
         "remove the cause that its log shows: `kubectl logs POD -c postgres`; if a replica's data is damaged, rebuild it: `kubectl pgherd rebuild CLUSTER POD`";
+    WritesAlone => Notice, "no replica confirms commits, so new commits are on one disk, and a failover would wait for this primary",
+        "if no restart explains it, check the replicas' disks and network: `kubectl pgherd status CLUSTER`", "high-availability.md#which-replicas-vote";
     MemoryShort => Notice, "a client was ended in the last hour, because an instance had nearly reached its memory limit",
         "raise the memory in `spec.resources`, or lower `work_mem` or the number of sessions: `kubectl edit pgc CLUSTER`", "operate.md#a-query-that-needs-too-much-memory";
     ProcessKilled => Notice, "PostgreSQL restarted because one of its processes was killed, probably for lack of memory",

@@ -90,6 +90,8 @@ pub const RESOURCES_REQUESTED: &str = "ResourcesRequested";
 pub const PRIMARY_PLACED: &str = "PrimaryPlaced";
 /// In a synchronous cluster that spans zones, each commit waits for another zone than the primary's. A hint, and only there while it is False.
 pub const COMMITS_SPAN_ZONES: &str = "CommitsSpanZones";
+/// In mode `Preferred`, a commit is on the disk of a replica too. Only there while it is False.
+pub const COMMITS_REPLICATED: &str = "CommitsReplicated";
 /// The second object store has what the first one has. Only there with `spec.backup.mirror`.
 pub const MIRROR_CURRENT: &str = "MirrorCurrent";
 /// No SAS token of an object store expires within a week. Only there while it is False.

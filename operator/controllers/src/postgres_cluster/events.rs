@@ -11,10 +11,10 @@ use pgherd_crds::{
     v1alpha1::{
         conditions::{
             ARCHIVING, BACKUP_HEALTHY, BACKUPS_KEPT, CERTIFICATES_CURRENT, CHANGES_PROCEED, CLEANUP_PROCEEDS,
-            CLIENTS_CHOSEN, CPU_SUFFICIENT, DATA_INTACT, FAILOVER_BLOCKED, INSTANCES_CURRENT, LOCKS_GRANTED,
-            MEMORY_SUFFICIENT, POOLER_AVAILABLE, POOLER_SECURE, POOLS_HAVE_ROOM, PRIMARY_AVAILABLE, READY,
-            RECOVERY_SKIPPED, REPLICAS_READY, RESTORED_ON_CREATE, SCHEDULES_HEALTHY, SCRIPTS_CURRENT, SPEC_FOLLOWED,
-            STALLED, STANDBY, STATEMENTS_FAST, VOLUMES_HAVE_ROOM, VOLUMES_STAY, VOTERS_GENUINE,
+            CLIENTS_CHOSEN, COMMITS_REPLICATED, CPU_SUFFICIENT, DATA_INTACT, FAILOVER_BLOCKED, INSTANCES_CURRENT,
+            LOCKS_GRANTED, MEMORY_SUFFICIENT, POOLER_AVAILABLE, POOLER_SECURE, POOLS_HAVE_ROOM, PRIMARY_AVAILABLE,
+            READY, RECOVERY_SKIPPED, REPLICAS_READY, RESTORED_ON_CREATE, SCHEDULES_HEALTHY, SCRIPTS_CURRENT,
+            SPEC_FOLLOWED, STALLED, STANDBY, STATEMENTS_FAST, VOLUMES_HAVE_ROOM, VOLUMES_STAY, VOTERS_GENUINE,
         },
         postgres_cluster::{LastFailover, MemberStatus, RestorePhase, SwitchoverPhase},
         shared::Condition,
@@ -24,7 +24,7 @@ use pgherd_crds::{
 use crate::condition::Status;
 
 /// Reasons that are a warning under their own name, by condition and with the Event's action.
-const WARNINGS: [(&str, &str, &[Reason]); 24] = [
+const WARNINGS: [(&str, &str, &[Reason]); 25] = [
     (VOTERS_GENUINE, "Observe", &[Reason::ForeignVoter]),
     (
         STANDBY,
@@ -40,6 +40,7 @@ const WARNINGS: [(&str, &str, &[Reason]); 24] = [
             Reason::ReplayStalled,
         ],
     ),
+    (COMMITS_REPLICATED, "Observe", &[Reason::WritesAlone]),
     (REPLICAS_READY, "Observe", &[Reason::ReplayStalled]),
     (DATA_INTACT, "Observe", &[Reason::ReplicaDamaged, Reason::PrimaryDamaged, Reason::AllInstancesDamaged]),
     (

@@ -32,6 +32,7 @@ mod stalled;
 mod standby;
 mod volumes;
 mod waits;
+mod writes_alone;
 
 use std::time::Duration;
 
@@ -184,6 +185,7 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         revival::sole_writer(input).or_else(|| former_server::former_server_writes(input)),
         lost_commits::history_complete(input).or_else(|| standby::kept_commits(input)),
         data_intact(input, members),
+        writes_alone::commits_replicated(input),
         changes_proceed(input),
         current::agents_supported(input),
         responsive(input),

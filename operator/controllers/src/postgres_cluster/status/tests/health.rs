@@ -86,6 +86,22 @@ fn checksum_failures_get_the_advice_that_fits_the_instances_that_are_left() {
 }
 
 #[test]
+fn a_primary_that_has_lost_its_last_voter_says_so_but_one_that_never_had_a_voter_does_not() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
+    let (replicated, quorum) = (round.next(), std::mem::take(&mut round.register().quorum));
+    let alone = round.next();
+    assert_eq!(value(&alone, "CommitsReplicated"), ("False", "WritesAlone"));
+    assert_eq!((alone.attention.as_deref(), events(&replicated, &alone)), (Some("WritesAlone"), vec!["WritesAlone"]));
+    assert_eq!(round.next().attention, alone.attention);
+    round.register().quorum = quorum;
+    assert_eq!(round.next().attention, None);
+
+    let mut new = Round::new(MINIMAL, settled(at(1), "1", 1));
+    new.register().quorum = Default::default();
+    assert_eq!([new.next().attention, new.next().attention], [None, None]);
+}
+
+#[test]
 fn a_pooler_that_cannot_look_up_passwords_is_not_available() {
     let mut round = Round::new("{instances: 3, storage: {size: 1Gi}, pooler: {}}", settled(at(1), "1", 1));
     round.pooler().serves = true;
