@@ -10,6 +10,10 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 /// Keys and values of a connection Secret.
 pub type ConnectionKeys = BTreeMap<String, String>;
 
+/// With these, libpq notices a lost node within 11 seconds while it is idle or waits for an answer. They can't be in `uri`, because other
+/// drivers refuse them. `tcp_user_timeout` is left out: it would end a healthy upload whenever the server waits for a lock.
+const LIBPQ_TIMEOUTS: &str = "connect_timeout=5&keepalives_idle=5&keepalives_interval=2&keepalives_count=3";
+
 /// A role, its database, and where the cluster is reached.
 #[derive(Clone, Copy)]
 pub struct Connection<'a> {
@@ -71,6 +75,7 @@ pub fn render_connection(connection: &Connection<'_>) -> ConnectionKeys {
         ("provider", "pgherd".to_owned()),
         ("uri", uri("postgresql", host, "sslmode=require")),
         ("uri-ro", uri("postgresql", replica_host, "sslmode=require")),
+        ("libpq-uri", uri("postgresql", host, &format!("sslmode=require&{LIBPQ_TIMEOUTS}"))),
         ("jdbc-uri", jdbc(host)),
         ("jdbc-uri-ro", jdbc(replica_host)),
         // node-postgres takes `require` for `verify-full`, and knows no CA but the public ones.
@@ -138,6 +143,7 @@ mod tests {
             keys["jdbc-uri"],
             "jdbc:postgresql://shop-rw.web.svc:5432/app?user=app&password=abc123&sslmode=require"
         );
+        assert_eq!(keys["libpq-uri"], format!("{}&{LIBPQ_TIMEOUTS}", keys["uri"]));
         assert_eq!(keys["pgpass"], "shop-rw.web.svc:5432:app:app:abc123\n");
         assert_eq!(
             keys["npgsql"],
