@@ -1469,6 +1469,12 @@ spec:
                 description: Limits on automatic failovers.
                 nullable: true
                 properties:
+                  allowStaleReads:
+                    description: |-
+                      In mode `Required`, a replica takes over without waiting until a primary that is cut off has stopped itself. The failover is
+                      about 4 seconds shorter, and clients of the old primary can read old data for about 2 seconds. Default: false.
+                    nullable: true
+                    type: boolean
                   delay:
                     description: 'Wait this long, after the primary is known to be gone, before another is promoted. Default: 0s.'
                     nullable: true
