@@ -52,7 +52,14 @@ async fn on_request_what_released_versions_stored_restores_to_the_expected_sums(
             drop(server);
             fs::remove_dir_all(data).unwrap();
         }
-        compare_incremental_backups(&mut site).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs PGHERD_RELEASED, and PostgreSQL 17 in PGHERD_PG_BIN"]
+async fn on_request_the_incremental_backups_of_released_versions_restore_with_and_without_consent() {
+    for release in list_releases() {
+        compare_incremental_backups(&mut load(&release).await).await;
     }
 }
 
