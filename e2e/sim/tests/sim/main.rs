@@ -1,5 +1,7 @@
 //! A deterministic simulation of whole clusters: the operator and the agent as they are, over simulated time, network, API server and PostgreSQL. `make sim SEEDS=n` runs n draws of changes and faults, from `FIRST` on; see docs/developers/decisions.md, no. 3.
 #![allow(clippy::unwrap_used, clippy::panic, unreachable_pub, reason = "a test of its own")]
+// The compiler follows the future of a whole agent to prove that it is `Send`.
+#![recursion_limit = "256"]
 
 mod admission_tests;
 mod all_is_well;
