@@ -101,6 +101,7 @@ impl SecretShape {
                 host,
                 replica_host,
                 port: POSTGRES_PORT,
+                replica_port: POSTGRES_PORT,
                 ca: &ca,
             })
         };

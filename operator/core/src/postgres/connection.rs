@@ -13,6 +13,8 @@ pub type ConnectionKeys = BTreeMap<String, String>;
 /// With these, libpq notices a lost node within 11 seconds while it is idle or waits for an answer. They can't be in `uri`, because other
 /// drivers refuse them. `tcp_user_timeout` is left out: it would end a healthy upload whenever the server waits for a lock.
 const LIBPQ_TIMEOUTS: &str = "connect_timeout=5&keepalives_idle=5&keepalives_interval=2&keepalives_count=3";
+/// pgjdbc takes the times of its keepalives from the kernel. `socketTimeout` is left out: it would end a healthy, long statement.
+const JDBC_TIMEOUTS: &str = "connectTimeout=5&tcpKeepAlive=true";
 
 /// A role, its database, and where the cluster is reached.
 #[derive(Clone, Copy)]
@@ -27,8 +29,10 @@ pub struct Connection<'a> {
     pub host: &'a str,
     /// The Service that leads to replicas.
     pub replica_host: &'a str,
-    /// The port of both.
+    /// The port of `host`.
     pub port: u16,
+    /// The port of `replica_host`.
+    pub replica_port: u16,
     /// The certificate of the CA that signed the server's: PEM.
     pub ca: &'a str,
 }
@@ -36,29 +40,16 @@ pub struct Connection<'a> {
 /// Every key of the Secret.
 #[must_use]
 pub fn render_connection(connection: &Connection<'_>) -> ConnectionKeys {
-    let Connection { user, password, database, host, replica_host, port, ca } = *connection;
+    let Connection { user, password, database, host, replica_host, port, replica_port, ca } = *connection;
     let (user_part, password_part, database_part) = (encode(user), encode(password), encode(database));
-    let uri_to = |scheme: &str, host: &str, database: &str, query: &str| {
-        format!("{scheme}://{user_part}:{password_part}@{host}:{port}/{database}?{query}")
+    let (primary, replicas) = (&format!("{host}:{port}"), &format!("{replica_host}:{replica_port}"));
+    let uri_to = |scheme: &str, address: &str, database: &str, query: &str| {
+        format!("{scheme}://{user_part}:{password_part}@{address}/{database}?{query}")
     };
-    let uri = |scheme: &str, host: &str, query: &str| uri_to(scheme, host, &database_part, query);
-    let jdbc = |host: &str| {
-        format!(
-            "jdbc:postgresql://{host}:{port}/{database_part}?user={user_part}&password={password_part}&sslmode=require"
-        )
-    };
+    let uri = |scheme: &str, address: &str, query: &str| uri_to(scheme, address, &database_part, query);
+    let login = format!("user={user_part}&password={password_part}&sslmode=require");
+    let jdbc = |address: &str| format!("jdbc:postgresql://{address}/{database_part}?{login}&{JDBC_TIMEOUTS}");
     let pgpass = [host, &port.to_string(), database, user, password].map(escape_pgpass).join(":");
-    let npgsql = [
-        ("Host", host),
-        ("Port", &port.to_string()),
-        ("Database", database),
-        ("Username", user),
-        ("Password", password),
-        ("SSL Mode", "Require"),
-        ("Trust Server Certificate", "true"),
-    ]
-    .map(|(key, value)| format!("{key}={}", quote_ado(value)))
-    .join(";");
     [
         ("username", user.to_owned()),
         ("user", user.to_owned()),
@@ -73,21 +64,40 @@ pub fn render_connection(connection: &Connection<'_>) -> ConnectionKeys {
         // These two are what the Service Binding specification asks for.
         ("type", "postgresql".to_owned()),
         ("provider", "pgherd".to_owned()),
-        ("uri", uri("postgresql", host, "sslmode=require")),
-        ("uri-ro", uri("postgresql", replica_host, "sslmode=require")),
-        ("libpq-uri", uri("postgresql", host, &format!("sslmode=require&{LIBPQ_TIMEOUTS}"))),
-        ("jdbc-uri", jdbc(host)),
-        ("jdbc-uri-ro", jdbc(replica_host)),
-        // node-postgres takes `require` for `verify-full`, and knows no CA but the public ones.
-        ("node-uri", uri_to("postgresql", host, &encode_for_node(database), "sslmode=no-verify")),
-        // SQLAlchemy passes each parameter on to asyncpg, which knows `ssl` and no `sslmode`.
-        ("asyncpg-uri", uri("postgresql+asyncpg", host, "ssl=require")),
-        ("npgsql", npgsql),
+        ("uri", uri("postgresql", primary, "sslmode=require")),
+        ("uri-ro", uri("postgresql", replicas, "sslmode=require")),
+        ("libpq-uri", uri("postgresql", primary, &format!("sslmode=require&{LIBPQ_TIMEOUTS}"))),
+        ("jdbc-uri", jdbc(primary)),
+        ("jdbc-uri-ro", jdbc(replicas)),
+        // node-postgres takes `require` for `verify-full`, and knows no CA but the public ones. It reads neither a timeout nor
+        // keepalives from a URI.
+        ("node-uri", uri_to("postgresql", primary, &encode_for_node(database), "sslmode=no-verify")),
+        // SQLAlchemy passes each parameter on to asyncpg, which knows `ssl` and no `sslmode`. asyncpg has no keepalives, and
+        // fails on a `timeout` that it gets as text.
+        ("asyncpg-uri", uri("postgresql+asyncpg", primary, "ssl=require")),
+        ("npgsql", render_npgsql(connection)),
         ("pgpass", format!("{pgpass}\n")),
     ]
     .into_iter()
     .map(|(key, value)| (key.to_owned(), value))
     .collect()
+}
+
+/// Npgsql keeps its own `Timeout` of 15 seconds, because that also limits the wait for a free connection of its pool. The times of the
+/// keepalives are left to the kernel, because on Linux Npgsql 4 fails if the string sets them.
+fn render_npgsql(connection: &Connection<'_>) -> String {
+    [
+        ("Host", connection.host),
+        ("Port", &connection.port.to_string()),
+        ("Database", connection.database),
+        ("Username", connection.user),
+        ("Password", connection.password),
+        ("SSL Mode", "Require"),
+        ("Trust Server Certificate", "true"),
+        ("Tcp Keepalive", "true"),
+    ]
+    .map(|(key, value)| format!("{key}={}", quote_ado(value)))
+    .join(";")
 }
 
 /// RFC 3986's unreserved characters stay. A space becomes `%20`, never `+`: libpq takes a plus for itself.
@@ -132,7 +142,8 @@ mod tests {
 
     fn render(user: &str, password: &str, database: &str) -> ConnectionKeys {
         let (host, replica_host) = ("shop-rw.web.svc", "shop-ro.web.svc");
-        render_connection(&Connection { user, password, database, host, replica_host, port: 5432, ca: "PEM" })
+        let (port, replica_port) = (5432, 5432);
+        render_connection(&Connection { user, password, database, host, replica_host, port, replica_port, ca: "PEM" })
     }
 
     #[test]
@@ -141,14 +152,28 @@ mod tests {
         assert_eq!(keys["uri"], "postgresql://app:abc123@shop-rw.web.svc:5432/app?sslmode=require");
         assert_eq!(
             keys["jdbc-uri"],
-            "jdbc:postgresql://shop-rw.web.svc:5432/app?user=app&password=abc123&sslmode=require"
+            "jdbc:postgresql://shop-rw.web.svc:5432/app?user=app&password=abc123&sslmode=require&connectTimeout=5&tcpKeepAlive=true"
         );
         assert_eq!(keys["libpq-uri"], format!("{}&{LIBPQ_TIMEOUTS}", keys["uri"]));
         assert_eq!(keys["pgpass"], "shop-rw.web.svc:5432:app:app:abc123\n");
         assert_eq!(
             keys["npgsql"],
-            "Host=shop-rw.web.svc;Port=5432;Database=app;Username=app;Password=abc123;SSL Mode=\"Require\";Trust Server Certificate=true"
-                .replace("\"Require\"", "Require")
+            "Host=shop-rw.web.svc;Port=5432;Database=app;Username=app;Password=abc123;SSL Mode=Require;\
+             Trust Server Certificate=true;Tcp Keepalive=true"
+        );
+    }
+
+    #[test]
+    fn the_keys_for_readers_have_a_port_of_their_own() {
+        let (user, password, database, host, replica_host, ca) = ("app", "x", "app", "writer", "reader", "PEM");
+        let connection =
+            Connection { user, password, database, host, replica_host, port: 6432, replica_port: 5432, ca };
+        let keys = render_connection(&connection);
+        let with = |text| Vec::from_iter(keys.keys().filter(|key| keys[*key].contains(text)));
+        assert_eq!(with("reader:5432"), ["jdbc-uri-ro", "uri-ro"]);
+        assert_eq!(
+            with("6432"),
+            ["asyncpg-uri", "jdbc-uri", "libpq-uri", "node-uri", "npgsql", "pgpass", "port", "uri"]
         );
     }
 
