@@ -398,6 +398,9 @@ reasons! {
     PoolFull => Notice, "clients of a pooler have been waiting for a minute, because all connections of their pool are in use",
         "end long transactions, raise `default_pool_size`, or use the mode `Transaction` with PgBouncer 1.26.2 or later: `kubectl edit pgc CLUSTER`", "pooler.md#the-size-of-the-pools";
     PoolerFailing => NeedsYou, "PgBouncer's pods don't become ready", "read their Events: `kubectl describe pod CLUSTER-pooler`";
+    RelayNotReady => Passing, "some nodes have no ready relay, so the clients on those nodes can't connect through it",
+        "wait a moment, and then read the Events of the DaemonSet and its pods: `kubectl describe daemonset,pod -l pgherd.dev/relay-of=CLUSTER`",
+        "relay.md#a-node-without-a-relay";
     PoolerLoginFails => NeedsYou, "the poolers can't look up passwords, and restoring their role did not help",
         "remove the cause of PostgreSQL's error in the database `postgres`: `kubectl exec -it POD -c postgres -- psql`";
     NoPodMonitors => NeedsYou, "the Prometheus Operator is not installed", "install it, or remove `spec.monitoring.podMonitor`";

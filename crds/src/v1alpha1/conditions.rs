@@ -34,6 +34,8 @@ pub const VOLUMES_HAVE_ROOM: &str = "VolumesHaveRoom";
 pub const VOLUMES_STAY: &str = "VolumesStay";
 /// PgBouncer takes connections. Only there with `spec.pooler` or `spec.replicaPooler`.
 pub const POOLER_AVAILABLE: &str = "PoolerAvailable";
+/// Each node that runs has a ready relay. Only there with `spec.relay`.
+pub const RELAY_AVAILABLE: &str = "RelayAvailable";
 /// No clients of a pooler have been waiting for a minute. A hint, and only there while it is False.
 pub const POOLS_HAVE_ROOM: &str = "PoolsHaveRoom";
 /// No transaction has held other sessions up for a minute. A hint, and only there while it is False.
