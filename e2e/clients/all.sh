@@ -37,6 +37,8 @@ try() {
   printf "$ROW" "$client" "${version#v}" "$key" "$outcome"
 }
 
+try_driver() { try "$1" "$2" "${@:4}" "$KEYS"; }
+
 # quote TEXT : as a value of a connection string of libpq.
 quote() { sed "s/[\\\\']/\\\\&/g; s/^/'/; s/\$/'/" <<<"$1"; }
 
@@ -55,18 +57,5 @@ try_psql() {
 # shellcheck disable=SC2059
 printf "$ROW" client version key result
 try_psql
-cd "$INSTALLED"
-python=$INSTALLED/venv/bin/python
-sources=$INSTALLED/sources
-try "psycopg" uri "$python" "$sources/python/with_psycopg.py" "$KEYS"
-try "Django, dj-database-url" uri "$python" "$sources/python/with_django.py" "$KEYS"
-try "asyncpg" uri "$python" "$sources/python/with_asyncpg.py" "$KEYS"
-try "SQLAlchemy with asyncpg" asyncpg-uri "$python" "$sources/python/with_sqlalchemy.py" "$KEYS"
-try "Rails (Active Record)" uri ruby "$sources/ruby/with_rails.rb" "$KEYS"
-try "node-postgres" node-uri node "$sources/node/with_pg.js" "$KEYS"
-try "Prisma's adapter-pg" node-uri node "$sources/node/with_prisma.js" "$KEYS"
-try "pgjdbc" jdbc-uri java -cp "$INSTALLED/java/postgresql-$PGJDBC_VERSION.jar" "$sources/java/WithJdbc.java" "$KEYS"
-try "Go pgx" uri "$INSTALLED/bin/pgx" "$KEYS"
-try "Go lib/pq" uri "$INSTALLED/bin/pq" "$KEYS"
-try "Rust sqlx" uri "$INSTALLED/target/debug/with_sqlx" "$KEYS"
+each_driver try_driver
 [ "$FAILED" = 0 ] || die "$FAILED of the clients did not connect with what the Secret says"

@@ -9,7 +9,6 @@ BACKLOG=40000
 LOG=$CACHE/log/debezium.log
 FOLDER=$(mktemp -d)
 JOBS=()
-k() { kubectl --namespace "$NAMESPACE" "$@"; }
 
 stop() {
   local job

@@ -43,7 +43,7 @@ main() {
   [ "$(cat "$INSTALLED/installed" 2>/dev/null)" != "$sources" ] || return 0
   mkdir -p "$INSTALLED/sources" "$INSTALLED/bin" "$CACHE/log"
   # Outside the tree, since npm and cargo write beside what they read. What they installed before stays.
-  cp -rp "$CLIENTS"/{python,node,java,go,rust,ruby} "$INSTALLED/sources/"
+  cp -rp "$CLIENTS"/{python,node,java,go,rust,ruby,psql} "$INSTALLED/sources/"
   cp -p "$renderer" "$INSTALLED/sources/rust/src/"
   install_packages
   # Where there was no Go, the cluster has fetched one.

@@ -49,7 +49,7 @@ CREATE DATABASE :"database" OWNER :"role";
 SQL
   rm -rf "$FOLDER/keys"
   mkdir "$FOLDER/keys"
-  "$INSTALLED/target/debug/render_keys" "$FOLDER/keys" "$1" "$2" "$3" localhost "$PORT" "$FOLDER/ca.crt"
+  (umask 077 && "$INSTALLED/target/debug/render_keys" "$FOLDER/keys" "$1" "$2" "$3" localhost "$PORT" "$FOLDER/ca.crt")
   "$CLIENTS/all.sh" "$FOLDER/keys" || failed=1
 }
 

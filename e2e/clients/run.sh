@@ -7,7 +7,6 @@ set -euo pipefail
 NAMESPACE=clients
 NAME=shop
 FOLDER=$(mktemp -d)
-k() { kubectl --namespace "$NAMESPACE" "$@"; }
 
 stop() {
   kubectl delete namespace "$NAMESPACE" --ignore-not-found --wait=false >/dev/null
@@ -15,15 +14,6 @@ stop() {
 }
 
 read_key() { k get secret "$NAME-app" -o "go-template={{index .data \"$1\" | base64decode}}"; }
-
-write_keys() {
-  local key
-  rm -rf "$FOLDER/keys"
-  mkdir "$FOLDER/keys"
-  for key in $(k get secret "$NAME-app" -o 'go-template={{range $key, $_ := .data}}{{$key}} {{end}}'); do
-    read_key "$key" >"$FOLDER/keys/$key"
-  done
-}
 
 primary() { k get postgrescluster "$NAME" -o 'jsonpath={.status.primary}'; }
 
@@ -43,7 +33,7 @@ try_psql_of_image() {
 
 try_all() {
   printf '\n%s\n' "$1"
-  write_keys
+  write_keys "$NAME-app" "$FOLDER/keys"
   on_node "$CLIENTS/all.sh" "$FOLDER/keys" || FAILED=1
   try_psql_of_image
 }

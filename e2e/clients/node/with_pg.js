@@ -1,11 +1,20 @@
 // node-postgres with `node-uri`.
-import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
+import { on } from 'node:events'
 import pg from 'pg'
+import { run } from './client.js'
 
-console.log(createRequire(import.meta.url)('pg/package.json').version)
-const client = new pg.Client({ connectionString: readFileSync(`${process.argv[2]}/node-uri`, 'utf8') })
-await client.connect()
-const { rows } = await client.query({ text: 'select current_user, current_database()', rowMode: 'array' })
-console.log(rows[0].join('\n'))
-await client.end()
+await run('pg', async (connectionString) => {
+  const client = new pg.Client({ connectionString })
+  // Without a handler, the loss of an idle connection would end the process. The next statement fails instead.
+  client.on('error', (error) => console.error(error.message))
+  await client.connect()
+  return {
+    query: async (text) => (await client.query({ text, rowMode: 'array' })).rows[0],
+    listen: async () => {
+      const notifications = on(client, 'notification')
+      await client.query('listen wake')
+      return () => notifications.next()
+    },
+    close: () => client.end(),
+  }
+})

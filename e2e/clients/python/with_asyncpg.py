@@ -1,17 +1,30 @@
 """asyncpg alone with `uri`."""
 
 import asyncio
-import pathlib
-import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
 import asyncpg
 
-
-async def main():
-    print(asyncpg.__version__)
-    connection = await asyncpg.connect(pathlib.Path(sys.argv[1], "uri").read_text())
-    print(*await connection.fetchrow("select current_user, current_database()"), sep="\n")
-    await connection.close()
+from client import Session, read_key, run
 
 
-asyncio.run(main())
+@contextmanager
+def connect() -> Iterator[Session]:
+    with asyncio.Runner() as runner:
+        connection = runner.run(asyncpg.connect(read_key("uri")))
+
+        def listen() -> Callable[[], object]:
+            # The end of the connection wakes the client too, whose next statement then fails.
+            events: asyncio.Queue[object] = asyncio.Queue()
+            connection.add_termination_listener(events.put_nowait)
+            runner.run(connection.add_listener("wake", lambda *event: events.put_nowait(event)))
+            return lambda: runner.run(events.get())
+
+        try:
+            yield Session(lambda sql: runner.run(connection.fetchrow(sql)), listen)
+        finally:
+            runner.run(connection.close())
+
+
+run(asyncpg.__version__, connect)

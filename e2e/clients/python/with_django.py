@@ -1,19 +1,29 @@
-"""Django with `uri`, read by dj-database-url."""
+"""Django with `libpq-uri`, read by dj-database-url."""
 
-import pathlib
-import sys
+from collections.abc import Iterator, Sequence
+from contextlib import closing, contextmanager
 
 import dj_database_url
 import django
 from django.conf import settings
+from django.db import connection
 
-print(django.__version__)
-uri = pathlib.Path(sys.argv[1], "uri").read_text()
-settings.configure(DATABASES={"default": dj_database_url.parse(uri)})
+from client import Session, read_key, run
+
+
+def query(sql: str) -> Sequence[object]:
+    with connection.cursor() as cursor:
+        cursor.execute(sql)
+        return tuple(cursor.fetchone())
+
+
+@contextmanager
+def connect() -> Iterator[Session]:
+    # Django gives each thread a connection of its own, and opens it for the first statement.
+    with closing(connection):
+        yield Session(query)
+
+
+settings.configure(DATABASES={"default": dj_database_url.parse(read_key("libpq-uri"))})
 django.setup()
-
-from django.db import connection  # noqa: E402  (needs the settings)
-
-with connection.cursor() as cursor:
-    cursor.execute("select current_user, current_database()")
-    print(*cursor.fetchone(), sep="\n")
+run(django.__version__, connect)

@@ -1,20 +1,28 @@
 """SQLAlchemy on asyncpg with `asyncpg-uri`."""
 
 import asyncio
-import pathlib
-import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 import sqlalchemy
 from sqlalchemy.ext.asyncio import create_async_engine
 
-
-async def main():
-    print(sqlalchemy.__version__)
-    engine = create_async_engine(pathlib.Path(sys.argv[1], "asyncpg-uri").read_text())
-    async with engine.connect() as connection:
-        result = await connection.execute(sqlalchemy.text("select current_user, current_database()"))
-        print(*result.one(), sep="\n")
-    await engine.dispose()
+from client import Session, read_key, run
 
 
-asyncio.run(main())
+@contextmanager
+def connect() -> Iterator[Session]:
+    engine = create_async_engine(read_key("asyncpg-uri"))
+
+    async def query(sql: str) -> Sequence[object]:
+        async with engine.begin() as connection:
+            return tuple((await connection.execute(sqlalchemy.text(sql))).one())
+
+    with asyncio.Runner() as runner:
+        try:
+            yield Session(lambda sql: runner.run(query(sql)))
+        finally:
+            runner.run(engine.dispose())
+
+
+run(sqlalchemy.__version__, connect)

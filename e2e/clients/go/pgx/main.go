@@ -3,39 +3,31 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"os"
-	"runtime/debug"
+
+	"clients/client"
 
 	"github.com/jackc/pgx/v5"
 )
 
+var ctx = context.Background()
+
+type session struct{ connection *pgx.Conn }
+
 func main() {
-	if err := run(os.Args[1]); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
+	client.Run("github.com/jackc/pgx/v5", func(uri string) (client.Session, error) {
+		connection, err := pgx.Connect(ctx, uri)
+		return session{connection}, err
+	})
 }
 
-func run(folder string) error {
-	info, _ := debug.ReadBuildInfo()
-	for _, module := range info.Deps {
-		if module.Path == "github.com/jackc/pgx/v5" {
-			fmt.Println(module.Version)
-		}
-	}
-	uri, err := os.ReadFile(folder + "/uri")
-	if err != nil {
-		return err
-	}
-	ctx := context.Background()
-	connection, err := pgx.Connect(ctx, string(uri))
-	if err != nil {
-		return err
-	}
-	defer connection.Close(ctx)
-	var user, database string
-	err = connection.QueryRow(ctx, "select current_user, current_database()").Scan(&user, &database)
-	fmt.Printf("%s\n%s\n", user, database)
-	return err
+func (s session) Query(sql string) (value string, err error) {
+	err = s.connection.QueryRow(ctx, sql).Scan(&value)
+	return value, err
 }
+
+func (s session) Listen() (func() error, error) {
+	_, err := s.connection.Exec(ctx, "listen wake")
+	return func() error { _, err := s.connection.WaitForNotification(ctx); return err }, err
+}
+
+func (s session) Close() error { return s.connection.Close(ctx) }

@@ -3,38 +3,49 @@ package main
 
 import (
 	"database/sql"
-	"fmt"
-	"os"
-	"runtime/debug"
+	"errors"
 
-	_ "github.com/lib/pq"
+	"clients/client"
+
+	"github.com/lib/pq"
 )
 
-func main() {
-	if err := run(os.Args[1]); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
+type session struct {
+	uri  string
+	pool *sql.DB
+	// lib/pq listens on a connection of its own.
+	listener *pq.ListenerConn
 }
 
-func run(folder string) error {
-	info, _ := debug.ReadBuildInfo()
-	for _, module := range info.Deps {
-		if module.Path == "github.com/lib/pq" {
-			fmt.Println(module.Version)
+func main() {
+	client.Run("github.com/lib/pq", func(uri string) (client.Session, error) {
+		pool, err := sql.Open("postgres", uri)
+		return &session{uri: uri, pool: pool}, err
+	})
+}
+
+func (s *session) Query(statement string) (value string, err error) {
+	err = s.pool.QueryRow(statement).Scan(&value)
+	return value, err
+}
+
+func (s *session) Listen() (wait func() error, err error) {
+	notifications := make(chan *pq.Notification, 32)
+	if s.listener, err = pq.NewListenerConn(s.uri, notifications); err != nil {
+		return nil, err
+	}
+	_, err = s.listener.Listen("wake")
+	return func() error {
+		if _, isOpen := <-notifications; !isOpen {
+			return errors.Join(errors.New("the listener has lost its connection"), s.listener.Err())
 		}
+		return nil
+	}, err
+}
+
+func (s *session) Close() (err error) {
+	if s.listener != nil {
+		err = s.listener.Close()
 	}
-	uri, err := os.ReadFile(folder + "/uri")
-	if err != nil {
-		return err
-	}
-	pool, err := sql.Open("postgres", string(uri))
-	if err != nil {
-		return err
-	}
-	defer pool.Close()
-	var user, database string
-	err = pool.QueryRow("select current_user, current_database()").Scan(&user, &database)
-	fmt.Printf("%s\n%s\n", user, database)
-	return err
+	return errors.Join(err, s.pool.Close())
 }
