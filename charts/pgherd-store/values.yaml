@@ -18,7 +18,7 @@ existingKeysSecret: ""
 existingTlsSecret: ""
 
 # The image of versitygw, from its makers.
-image: ghcr.io/versity/versitygw:v1.8.0
+image: ghcr.io/versity/versitygw:v1.12.0
 # The image of the Job that creates the Secrets. It needs sh, openssl and curl.
 setupImage: docker.io/library/buildpack-deps:trixie-curl
 # Such as [{name: my-registry}].

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the programs that the embedded cluster, the demo and the tests run, once, into $PGHERD_CACHE/bin-<hash of tools/>.
 # tools/go.mod says which, and their versions; those of tools/conda.txt are downloaded where micromamba, mamba or conda is installed,
-# and containerd is then the distribution's.
+# and containerd is then the distribution's. versitygw has the version of the chart pgherd-store.
 # What is there already is skipped, and an interrupted run goes on where it stopped.
 #   build.sh               the embedded cluster's, and the tools
 #   build.sh --tools-only  the tools, all that a cluster made by others needs: MinIO, mc, and kubectl and helm unless on PATH
@@ -100,6 +100,19 @@ build_own() {
   mv "$BIN/.$1" "$(own_program "$1")"
 }
 
+# The chart can change without a new folder, so a file notes the version.
+build_versitygw() {
+  local version
+  version=$(sed -n 's|^image: .*/versitygw:||p' "$CHECKOUT/charts/pgherd-store/values.yaml")
+  [ -n "$version" ] || die "charts/pgherd-store/values.yaml names no version of versitygw"
+  if [ -x "$BIN/versitygw" ] && grep -qsxF "$version" "$BIN/.versitygw-version"; then return 0; fi
+  find_go
+  set_go_flags
+  with_heartbeat "compiling versitygw $version" "$LOGS/versitygw.log" \
+    env CGO_ENABLED=0 GOBIN="$BIN" go install -v -ldflags "-s -w" "github.com/versity/versitygw/cmd/versitygw@$version"
+  echo "$version" >"$BIN/.versitygw-version"
+}
+
 lint_own() { # NAME
   local unformatted
   find_go
@@ -168,7 +181,10 @@ main() {
       ;;
   esac
   [ -z "$CONDA" ] || download
-  for name in "${wanted[@]}"; do [ -x "$BIN/$name" ] || missing+=("$name"); done
+  for name in "${wanted[@]}"; do
+    [ "$name" != versitygw ] || build_versitygw
+    [ -x "$BIN/$name" ] || missing+=("$name")
+  done
   [ ${#missing[@]} -gt 0 ] || return 0
   need_packages jq
   find_go

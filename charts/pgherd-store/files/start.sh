@@ -1,6 +1,6 @@
 #!/bin/sh
 # start.sh FLAG... : starts versitygw with these flags, once each write to its volume reaches the disk before it returns.
-# versitygw never syncs a file, so the kernel has to. This script deletes nothing, and needs no free space after the first start.
+# versitygw's own --fsync leaves deletions out, so the kernel has to sync. This script deletes no object, and needs no free space after the first start.
 #   VOLUME   where the volume is mounted
 #   BUCKET   the bucket, which is created if it is missing
 #   SECRETS  a folder with the folders keys and tls
@@ -40,6 +40,14 @@ case $mounted in
   ext4,*) make_ext4_synchronous || refuse_unsynced "the user $(id -u) can't set the attributes S and D on every folder in $root" ;;
   *) refuse_unsynced "the volume has the file system ${mounted%%,*} without the mount option sync" ;;
 esac
+
+# versitygw tests its file locks with a new file, and does not start if it can't create one. A full store must start, so that retention can free it.
+if mkdir -p "$root/.vgwlocks" && probe=$(mktemp "$root/.vgwlocks/probe.XXXXXX"); then
+  rm "$probe"
+else
+  echo "warning: the volume takes no new file, so versitygw keeps its locks in memory until it is restarted." >&2
+  export VGW_OBJECT_LOCK_MODE=local
+fi
 
 cat "$SECRETS"/*/* | sha256sum >"$CHECKSUM"
 ROOT_ACCESS_KEY_ID=$(cat "$SECRETS/keys/accessKeyId")
