@@ -17,14 +17,14 @@ measure_rate() { # ROUTE
 
 median() { sort -n "$1" | awk '{rates[NR] = $1} END {printf "%d", (rates[int((NR + 1) / 2)] + rates[int(NR / 2) + 1]) / 2}'; }
 
-# read_memory FIELD : prints that field of /proc/PID/status in KiB, for the relay on NODE, which is process 1 of its container.
+# read_memory FIELD : prints that field of /proc/PID/status in KiB, for the relay on CLIENT_NODE, which is process 1 of its container.
 read_memory() {
   local container groups status
-  container=$(k get pods --selector $RELAYS --field-selector "spec.nodeName=$NODE" -o 'jsonpath={.items[0].status.containerStatuses[0].containerID}')
+  container=$(k get pods --selector $RELAYS --field-selector "spec.nodeName=$CLIENT_NODE" -o 'jsonpath={.items[0].status.containerStatuses[0].containerID}')
   # Other processes end while this reads.
   mapfile -t groups < <(grep -lsF "${container#*://}" /proc/[0-9]*/cgroup)
-  [[ -n $container && ${#groups[@]} -gt 0 ]] || die "the relay on $NODE has no process"
-  status=$(grep -lsP '^NSpid:.*\s1$' "${groups[@]/%cgroup/status}" | sed -n 1p) || [ -n "$status" ] || die "the relay on $NODE has ended"
+  [[ -n $container && ${#groups[@]} -gt 0 ]] || die "the relay on $CLIENT_NODE has no process"
+  status=$(grep -lsP '^NSpid:.*\s1$' "${groups[@]/%cgroup/status}" | sed -n 1p) || [ -n "$status" ] || die "the relay on $CLIENT_NODE has ended"
   awk -v field="$1:" '$1 == field {print $2}' "$status"
 }
 
@@ -34,7 +34,7 @@ main() {
   trap delete_cluster EXIT
   create_cluster
   choose_client_node "$(node_of "$(read_status primary)")"
-  until_ok 120 "the Secret shop-app to lead through the relay" fetch_keys app shop-app
+  until_ok 120 "the Secret shop-app to lead through the relay" fetch_keys app shop-app shop-relay
   URIS=([direct]=$(read_uri app/direct-uri) [relay]=$(read_uri app/uri))
   URIS[pooler]=${URIS[direct]/@shop-rw./@shop-pooler.}
   [ "${URIS[pooler]}" != "${URIS[direct]}" ] || die "the key direct-uri does not lead to shop-rw"

@@ -34,7 +34,7 @@ write_keys() {
   while read -r key value; do (umask 077 && base64 --decode <<<"$value" >"$2/$key"); done <<<"$keys"
 }
 
-# on_node COMMAND... : runs it in the network of the caller's NODE or else the first one, for its NAMESPACE and with a file in its FOLDER.
+# on_node COMMAND... : runs it in the network of the caller's CLIENT_NODE or else the first one, for its NAMESPACE and with a file in its FOLDER.
 # Names of Services are known there alone. The file is seen by the clients only: this machine's stays as it is.
 on_node() {
   # Clients that are running already must not see the file empty.
@@ -42,5 +42,5 @@ on_node() {
     "$NAMESPACE" >"$FOLDER/resolv.conf"
   # shellcheck disable=SC2016
   unshare --mount sh -euc 'mount --bind "$0" /etc/resolv.conf; net=$1; shift; exec nsenter --net="$net" "$@"' \
-    "$FOLDER/resolv.conf" "/run/netns/${NODE:-${NODES[0]}}" "$@"
+    "$FOLDER/resolv.conf" "/run/netns/${CLIENT_NODE:-${NODES[0]}}" "$@"
 }

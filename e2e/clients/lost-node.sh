@@ -31,7 +31,7 @@ arrange_nodes() {
   [ ${#nodes[@]} = 2 ] || die "the two poolers must run on two nodes: $(list_pods $POOLERS)"
   [ "$(list_pods $INSTANCES | cut -d' ' -f2 | sort -u | wc -l)" = 3 ] || die "the instances must run on three nodes: $(list_pods $INSTANCES)"
   choose_client_node "${nodes[@]}"
-  if [ "$(node_of "$(read_status primary)")" = "$NODE" ]; then
+  if [ "$(node_of "$(read_status primary)")" = "$CLIENT_NODE" ]; then
     wanted=$(list_pods $INSTANCES | awk -v node="${nodes[0]}" '$2 == node {print $1}')
     until_ok 120 "replicas that commits wait for" has_voters
     k annotate --overwrite postgrescluster shop "pgherd.dev/switchover=$wanted"
@@ -103,7 +103,7 @@ has_watched() { [ $SECONDS -ge "$1" ]; }
 
 measure() {
   local cut_at first_commit watch_until notified_at failed=0
-  log "cutting off $LOST_NODE under ${#WRITERS[@]} clients on $NODE, at a load of $(cut -d' ' -f1 /proc/loadavg)"
+  log "cutting off $LOST_NODE under ${#WRITERS[@]} clients on $CLIENT_NODE, at a load of $(cut -d' ' -f1 /proc/loadavg)"
   CUT=$LOST_NODE
   "$HERE/node.sh" cut "$CUT"
   cut_at=$EPOCHREALTIME
@@ -132,11 +132,11 @@ main() {
   create_cluster
   arrange_nodes
   move_leader_away
-  until_ok 120 "the Secret shop-app to lead through the relay" fetch_keys app shop-app
-  until_ok 120 "the Secret shop-pooled-app to lead through the relay" fetch_keys pooled shop-pooled-app
+  until_ok 120 "the Secret shop-app to lead through the relay" fetch_keys app shop-app shop-relay
+  until_ok 120 "the Secret shop-pooled-app to lead through the relay" fetch_keys pooled shop-pooled-app shop-pooler-relay
   sql app direct-uri "$SCHEMA"
   FORMER=$(sql app direct-uri 'select write()' | cut -d' ' -f1)
-  log "starting the clients on $NODE"
+  log "starting the clients on $CLIENT_NODE"
   start_clients
   check_routes
   until_ok 120 "the cluster to be ready" is_ready

@@ -22,16 +22,17 @@ as_role() {
 sql() { as_role "$1" psql -wXAtq -v ON_ERROR_STOP=1 -d "$(read_uri "$1/$2")" -c "$3"; }
 
 is_ready() {
-  k wait --for=condition=Ready --for=condition=RelayAvailable --timeout=1s postgrescluster/shop &&
+  k wait --for=condition=Ready --timeout=1s postgrescluster/shop &&
+    k wait --for=condition=RelayAvailable --timeout=1s postgrescluster/shop &&
     [ "$(read_status readyInstances)" = 3/3 ] &&
     [ "$(k get deployment shop-pooler -o 'jsonpath={.status.readyReplicas}')" = 2 ]
 }
 
-# fetch_keys ROLE SECRET : writes the role's Secret into $FOLDER/ROLE, and fails unless it leads to the primary through the relay.
+# fetch_keys ROLE SECRET SERVICE : writes the role's Secret into $FOLDER/ROLE, and fails unless it leads to the primary through that Service.
 # The nodes learn a moment later than the status where a Service leads.
 fetch_keys() {
   write_keys "$2" "$FOLDER/$1" &&
-    [[ $(<"$FOLDER/$1/host") == shop-*relay.* ]] &&
+    [[ $(<"$FOLDER/$1/host") == "$3".* ]] &&
     [ "$(sql "$1" uri 'select pg_is_in_recovery()')" = f ] &&
     [ "$(sql "$1" direct-uri 'select pg_is_in_recovery()')" = f ]
 }
@@ -52,10 +53,10 @@ delete_cluster() {
   kubectl delete namespace "$NAMESPACE" --ignore-not-found --wait=false >/dev/null
 }
 
-# choose_client_node AVOIDED... : sets NODE to the first other node.
+# choose_client_node AVOIDED... : sets CLIENT_NODE to the first other node.
 choose_client_node() {
-  for NODE in "${NODES[@]}"; do
-    [[ " $* " == *" $NODE "* ]] || return 0
+  for CLIENT_NODE in "${NODES[@]}"; do
+    [[ " $* " == *" $CLIENT_NODE "* ]] || return 0
   done
   die "no node is left for the clients, because they must avoid: $*"
 }
