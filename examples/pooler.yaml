@@ -16,7 +16,7 @@ spec:
     secret:
       via: Pooler               # the key direct-uri still leads to the primary, for schema migrations
       extraKeys:
-        DATABASE_URL: "{uri}&connect_timeout=5&keepalives_idle=5&keepalives_interval=2&keepalives_count=3"
+        DATABASE_URL: "{libpq-uri}&application_name=shop"
   pooler:
     mode: Transaction
     resetAfterTransaction: true # false is faster, but a client then inherits the session of the client before it
