@@ -11,17 +11,27 @@ pub const LATE_MS: u64 = 3_000;
 /// A longer gap between two samples counts as so many milliseconds, because the primary itself may have stood still.
 const LONGEST_STEP_MS: u64 = 1_000;
 
-/// A late replica stays so for this many milliseconds after its sender has timed out, so that no round of the operator misses it.
+/// A replica that lacks WAL is remembered for this many milliseconds after its sender has timed out, so that no round of the operator misses it.
 const REMEMBERED_MS: u64 = 10_000;
 
 /// What one replica has to flush next.
 #[derive(Clone, Copy, Debug)]
 struct Owed {
     lsn: Lsn,
+    /// It had not flushed that position when it was last connected.
+    is_open: bool,
     waited_ms: u64,
     /// It stays late until it has flushed a position in time, or has everything.
     is_late: bool,
     connected_at_ms: u64,
+}
+
+impl Owed {
+    /// The position is still not flushed after so many more milliseconds.
+    fn after(self, step_ms: u64) -> Self {
+        let waited_ms = self.waited_ms + step_ms;
+        Self { waited_ms, is_late: self.is_late || waited_ms >= LATE_MS, ..self }
+    }
 }
 
 /// Follows each connected replica from sample to sample.
@@ -43,17 +53,20 @@ impl LatenessMeter {
         }
         let next = |member: &MemberId, reached: Lsn| match self.owed.get(member) {
             Some(owed) if reached < owed.lsn && reached < flushed => {
-                let waited_ms = owed.waited_ms + step_ms;
-                Owed { waited_ms, is_late: owed.is_late || waited_ms >= LATE_MS, connected_at_ms: at_ms, ..*owed }
+                Owed { connected_at_ms: at_ms, ..owed.after(step_ms) }
             }
             known => {
                 let is_late = reached < flushed && known.is_some_and(|owed| owed.waited_ms >= LATE_MS);
-                Owed { lsn: flushed, waited_ms: 0, is_late, connected_at_ms: at_ms }
+                Owed { lsn: flushed, is_open: reached < flushed, waited_ms: 0, is_late, connected_at_ms: at_ms }
             }
         };
         let connected: Vec<_> =
             reached.into_iter().map(|(member, reached)| (member.clone(), next(member, reached))).collect();
-        self.owed.retain(|_, owed| owed.is_late && at_ms.saturating_sub(owed.connected_at_ms) < REMEMBERED_MS);
+        // The count goes on after a sender has timed out. The replica would otherwise get the time of a missing one on top.
+        self.owed.retain(|_, owed| {
+            *owed = owed.after(if owed.is_open { step_ms } else { 0 });
+            owed.is_open && at_ms.saturating_sub(owed.connected_at_ms) < REMEMBERED_MS
+        });
         self.owed.extend(connected);
         self.owed.iter().filter(|(_, owed)| owed.is_late).map(|(member, _)| member.clone()).collect()
     }
@@ -96,6 +109,12 @@ mod tests {
     #[test]
     fn a_late_replica_is_remembered_for_ten_seconds_after_its_sender_has_ended() {
         assert_eq!(list_late(2..30, |second| (second, u64::from(second < 7))), Vec::from_iter(5..16));
+    }
+
+    #[test]
+    fn a_replica_whose_sender_ends_before_it_is_late_gets_no_new_time() {
+        assert_eq!(list_late(2..9, |second| (second, u64::from(second < 4))), [5, 6, 7, 8]);
+        assert_eq!(list_late(2..9, |second| (1, u64::from(second < 4))), [0; 0], "it had all WAL");
     }
 
     #[test]
