@@ -49,6 +49,10 @@ reasons! {
     // The primary.
     FailingOver | SwitchingOver | Sealed | Promoting | HandingOver => Passing, "another instance is becoming the primary",
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`";
+    PrimaryRestarting => Passing, "the primary restarts in place, because a switchover would lose unlogged rows or logical slots",
+        "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "operate.md#when-the-primary-restarts-in-place";
+    CheckpointerAwaited => Passing, "commits wait for no replica any more, but PostgreSQL's checkpointer is too busy to release them",
+        "wait, and check the primary's storage if it lasts: `kubectl describe pod POD`", "high-availability.md#which-replicas-vote";
     PrimaryUnavailable => Passing, "the primary is down", "read its log: `kubectl logs POD -c postgres`";
     PrimaryStalled => Passing, "the primary runs, but its disk or its PostgreSQL does not respond",
         "check its storage and its load: `kubectl describe pod POD`", "failures.md#a-slow-primary";
@@ -228,6 +232,8 @@ reasons! {
         "follow the advice for each slot: `kubectl get pgc CLUSTER -o jsonpath='{.status.logicalSlots}'`", "postgresql.md#keep-the-slot-after-a-failover";
     LogicalSlotsLost => Notice, "a logical replication slot was lost, so its consumer misses changes",
         "create the slot again, and let its consumer copy the tables again: `kubectl pgherd psql CLUSTER`", "postgresql.md#if-a-slot-is-lost";
+    UnloggedTablesEmptied => Notice, "a change of the primary has emptied unlogged tables, because PostgreSQL does not replicate them",
+        "fill them again, and run ALTER TABLE ... SET LOGGED on those that must keep their rows: `kubectl pgherd psql CLUSTER`", "operate.md#switchover";
     ReturnPending => Notice, "the primary is not on a preferred node, and returns when the obstacle in the message is gone",
         "wait, or move it now: `kubectl pgherd switchover CLUSTER POD`", "placement.md#prefer-a-place-for-the-primary";
     PrimaryLeftElsewhere => Notice, "the primary is not on a preferred node, and does not return by itself",

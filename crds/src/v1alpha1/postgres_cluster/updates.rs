@@ -22,6 +22,27 @@ pub struct Updates {
     /// Lets `version` be raised to another major version. Default: that is refused, so that no tool that raises versions can stop the cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub major_version: Option<MajorVersion>,
+    /// How the primary of a cluster with replicas gets a change. Default: `KeepData`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_method: Option<PrimaryMethod>,
+}
+
+impl Updates {
+    /// Whether a rollout switches over even if that loses unlogged rows or logical slots.
+    #[must_use]
+    pub fn always_switches_over(&self) -> bool {
+        self.primary_method == Some(PrimaryMethod::Switchover)
+    }
+}
+
+/// `KeepData`: pgherd switches over if that loses nothing. A primary with rows in unlogged tables, or with a logical slot of which no
+/// replica has a usable copy, restarts in place instead, which pauses writes for longer. `Switchover`: pgherd always switches over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum PrimaryMethod {
+    /// A switchover, unless that would lose data.
+    KeepData,
+    /// A switchover in any case.
+    Switchover,
 }
 
 /// Allows raising `version` to another major version. `InPlace`: pg_upgrade checks the data while the cluster serves.
@@ -75,7 +96,7 @@ pub struct UpgradeStatus {
     pub backup: Option<String>,
 }
 
-/// `Automatic`: pgherd restarts the replicas one by one, then moves the primary role and restarts the former primary. `Supervised`: it restarts the replicas, and the
+/// `Automatic`: pgherd restarts the replicas one by one, and then the primary, as `primaryMethod` says. `Supervised`: it restarts the replicas, and the
 /// primary waits for the annotation `pgherd.dev/switchover: any` (a single instance for `pgherd.dev/restart: now`). `OnDelete`: an instance restarts when somebody
 /// deletes its pod.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -46,6 +46,8 @@ pub(crate) struct DataDir {
     pub(crate) slots: BTreeMap<String, bool>,
     /// Where the shutdown checkpoint begins, when the last server on it was a primary that stopped cleanly.
     pub(crate) shut_down_at: Option<Lsn>,
+    /// An unlogged table has rows. No copy has them, and any recovery deletes them.
+    pub(crate) has_unlogged_rows: bool,
 }
 
 impl DataDir {
@@ -58,6 +60,7 @@ impl DataDir {
             history: TimelineHistory::root(TimelineId(1)),
             slots: BTreeMap::new(),
             shut_down_at: None,
+            has_unlogged_rows: false,
         }
     }
 
@@ -73,6 +76,7 @@ impl DataDir {
             history: source.history.clone(),
             slots: BTreeMap::new(),
             shut_down_at: None,
+            has_unlogged_rows: false,
         }
     }
 

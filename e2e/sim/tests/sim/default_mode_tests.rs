@@ -23,12 +23,12 @@ const WRITES_ALONE_WITHIN: Duration = Duration::from_secs(6);
 const FAILS_OVER_WITHIN: Duration = Duration::from_secs(18);
 
 /// A cluster whose manifest does not mention `synchronous`.
-fn cluster(instances: u32, faults: Vec<Planned>) -> Scenario {
+pub(crate) fn cluster(instances: u32, faults: Vec<Planned>) -> Scenario {
     Scenario { mode: Mode::Preferred, instances, ..Scenario::new(1, Mutant::None, faults) }
 }
 
 /// Nothing may be violated.
-fn play(scenario: Scenario) -> Report {
+pub(crate) fn play(scenario: Scenario) -> Report {
     let report = run(scenario);
     report.print();
     if !report.violations.is_empty() {
@@ -99,6 +99,27 @@ fn a_replica_that_stays_away_does_not_block_the_failover() {
     for fault in [Fault::Away(Whom::Replica), Fault::Freeze(Whom::Replica)] {
         let report = play(cluster(3, vec![plan(fault, 0, 90), plan(Fault::Freeze(Whom::Primary), 20, 60)]));
         assert!(report.longest_gap < FAILS_OVER_WITHIN, "{report}");
+    }
+}
+
+#[test]
+fn a_replica_whose_replay_is_frozen_loses_its_vote_and_does_not_block_the_failover() {
+    for seed in 1..=3 {
+        let faults = vec![plan(Fault::ReplayFrozen, 0, 90), plan(Fault::Freeze(Whom::Primary), 20, 60)];
+        let report = play(Scenario { seed, ..cluster(3, faults) });
+        assert!(report.terms == 2 && report.longest_gap < FAILS_OVER_WITHIN, "{report}");
+    }
+}
+
+#[test]
+fn no_commit_is_lost_when_the_primary_fails_while_a_frozen_replica_loses_its_vote() {
+    for seconds in 8..=14 {
+        let faults = vec![plan(Fault::ReplayFrozen, 0, 60), plan(Fault::Freeze(Whom::Primary), seconds, 70)];
+        let report = play(cluster(3, faults));
+        assert_eq!(report.lost_until, None, "{report}");
+        if report.longest_gap >= FAILS_OVER_WITHIN {
+            assert!(find_line(&report, "the failover waits for the replay of").is_some(), "{report}");
+        }
     }
 }
 

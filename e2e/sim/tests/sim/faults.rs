@@ -27,6 +27,7 @@ use crate::{
     scope::{API, CLIENTS, NODES, Node, OPERATORS, hold_clock_back, node_of},
     slowness::set_slowness,
     trace::note,
+    unlogged::{Reporter, fill_unlogged_table},
     world::World,
 };
 
@@ -117,6 +118,8 @@ pub(crate) enum Fault {
     NeedsWal,
     /// New pods find no node.
     NoNode,
+    /// Only a new pod of the present primary finds none.
+    NoNodeForPrimary,
     /// A quota refuses new pods.
     Quota,
     /// A user deletes the data claim of an instance.
@@ -135,6 +138,8 @@ pub(crate) enum Fault {
     LongTransaction,
     /// A long query on a replica keeps it from replaying.
     ReplayStands,
+    /// The startup process of a replica is stopped, so not even a failover gets its replay going.
+    ReplayFrozen,
     /// A user asks for a restore in place that fails after its check, and may withdraw it when the fault's time is over.
     FailingRestore {
         is_withdrawn: bool,
@@ -145,6 +150,8 @@ pub(crate) enum Fault {
     Idle,
     /// No fault: the cluster has an object store.
     WithStore,
+    /// No fault: the primary gets rows in an unlogged table.
+    UnloggedRows(Reporter),
     /// No fault: a user changes the spec.
     Change(Change),
     /// The same, taken back when its time is over.
@@ -277,7 +284,9 @@ impl Targets {
             | Fault::DeleteClaim(whom)
             | Fault::FullVolume(whom)
             | Fault::SlowDisk(whom, _) => self.ordinal(*whom),
-            Fault::Wipe | Fault::Rebuild | Fault::ReplayStands | Fault::NeedsWal => self.ordinal(Whom::Replica),
+            Fault::Wipe | Fault::Rebuild | Fault::ReplayStands | Fault::ReplayFrozen | Fault::NeedsWal => {
+                self.ordinal(Whom::Replica)
+            }
             _ => self.ordinal(Whom::Primary),
         };
         if let Fault::OldVolumes(replacement) = planned.fault {
@@ -363,10 +372,12 @@ impl Targets {
             Fault::Idle => begin_idleness(world),
             Fault::WithStore => {}
             Fault::NoNode => world.lacks_nodes.store(true, Ordering::SeqCst),
+            Fault::NoNodeForPrimary => world.away.lock().unwrap().push(ordinal),
             Fault::Quota => world.quota_refuses.store(true, Ordering::SeqCst),
             Fault::StoreRefuses | Fault::StoreBreaks => world.archive.refuses.store(true, Ordering::SeqCst),
             Fault::FullVolume(_) => fill_volume(world, ordinal),
             Fault::ReplayStands => _ = world.server_of(&pod).map(|server| server.block_replay(true)),
+            Fault::ReplayFrozen => freeze_replay(world, ordinal, true),
             _ => self.begin_as_user(fault, ordinal),
         }
     }
@@ -404,6 +415,7 @@ impl Targets {
                 delete_pod(world, &format!("shop-{ordinal}"));
             }
             Fault::ForceBlocked => assert!(force_best(world), "no failover is blocked"),
+            Fault::UnloggedRows(reporter) => fill_unlogged_table(world, ordinal, *reporter),
             Fault::LongTransaction => begin_long_transaction(world),
             Fault::DeleteClaim(_) => delete_claim(world, ordinal),
             Fault::DeleteAllClaims => (0..self.instances).for_each(|ordinal| delete_claim(world, ordinal)),
@@ -477,9 +489,10 @@ impl Targets {
             Fault::Quota => world.quota_refuses.store(false, Ordering::SeqCst),
             Fault::ChangeAndUndo(change) => set_spec(world, json!({"spec": change.undo(self.instances)})),
             Fault::Drain(_) => cordon(world, ordinal, false),
-            Fault::Away(_) => world.away.lock().unwrap().retain(|away| *away != ordinal),
+            Fault::Away(_) | Fault::NoNodeForPrimary => world.away.lock().unwrap().retain(|away| *away != ordinal),
             Fault::FailingRestore { is_withdrawn: true } => set_spec(world, json!({"spec": {"restore": null}})),
             Fault::ReplayStands => _ = world.server_of(&format!("shop-{ordinal}")).map(|it| it.block_replay(false)),
+            Fault::ReplayFrozen => freeze_replay(world, ordinal, false),
             Fault::StoreRefuses => world.archive.refuses.store(false, Ordering::SeqCst),
             Fault::FullVolume(_) => world.volume(ordinal).grow(),
             Fault::LongTransaction => end_long_transaction(world),
@@ -495,6 +508,13 @@ pub(crate) fn kill_postmaster(instance: &Instance) {
         server.kill();
         // As SIGCHLD does.
         instance.agent.wake.notify_one();
+    }
+}
+
+fn freeze_replay(world: &World, ordinal: u32, is_frozen: bool) {
+    if let Some(server) = world.server_of(&format!("shop-{ordinal}")) {
+        server.replay_is_frozen.store(is_frozen, Ordering::SeqCst);
+        server.block_replay(is_frozen);
     }
 }
 

@@ -34,7 +34,7 @@ use pgherd_agent::{
     },
 };
 use pgherd_core::{
-    agent_api::{InstanceConfig, Phase},
+    agent_api::{InstanceConfig, Phase, UnloggedReport},
     cluster::register::MemberId,
 };
 use tokio::{sync::watch, time::sleep};
@@ -130,6 +130,7 @@ impl Instance {
         (agent.name_member, agent.has_room) = (name_member, has_room);
         // All images sort text alike.
         agent.board.update(|status| status.stale_collations = Some(Vec::new()));
+        agent.board.update(|status| status.health.unlogged = Some(UnloggedReport::NOTHING));
         let agent = Arc::new(agent);
         let instance = Arc::new(Self {
             world: Arc::clone(world),

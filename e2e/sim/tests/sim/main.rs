@@ -48,6 +48,7 @@ mod store;
 mod tails;
 mod trace;
 mod truth;
+mod unlogged;
 mod volume;
 mod volumes_tests;
 mod watchers;

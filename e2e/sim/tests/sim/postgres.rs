@@ -26,6 +26,8 @@ use crate::{
     scope::Scope,
     signal::Signal,
     store::ordinal_of,
+    trace::note,
+    unlogged::EMPTIED,
     volume::{Content, Volume},
     world::World,
 };
@@ -161,6 +163,8 @@ pub(crate) struct Postgres {
     pub(crate) halted: AtomicBool,
     /// A client's query keeps the standby from replaying what it receives.
     replay_is_blocked: AtomicBool,
+    /// The same, but no seal can end it, as when the startup process is stopped.
+    pub(crate) replay_is_frozen: AtomicBool,
     /// It has started as a standby during a transaction with many savepoints, and its WAL has not shown the end of that yet.
     is_locked_out: AtomicBool,
     /// pg_hba.conf lets clients in.
@@ -203,6 +207,7 @@ impl Postgres {
             stopped: AtomicBool::new(false),
             halted: AtomicBool::new(false),
             replay_is_blocked: AtomicBool::new(false),
+            replay_is_frozen: AtomicBool::new(false),
             is_locked_out: AtomicBool::new(false),
             admits: AtomicBool::new(configuration.admits || !world.mutant.refuses_clients()),
             work: Signal::default(),
@@ -242,6 +247,9 @@ impl Postgres {
                 data.append(What::Other(occasion), 120);
             }
             self.is_locked_out.store(data.ends_in_savepoints(), Ordering::SeqCst);
+            if (standby || data.shut_down_at.is_none()) && std::mem::take(&mut data.has_unlogged_rows) {
+                note(format!("{}: {EMPTIED}", self.pod));
+            }
             data.shut_down_at = None;
             data.replayed = data.flushed;
         });

@@ -37,6 +37,7 @@ use crate::{
     standby::follow_as_standby,
     stateful_set::run_stateful_sets,
     trace::{self, note},
+    unlogged::draw_unlogged_rows,
     watchers::{watch_conditions, watch_copies},
     workload,
     world::World,
@@ -112,6 +113,7 @@ impl Scenario {
         }
         scenario.faults.extend((is_alone || random.percent(25)).then(|| draw_slowness(&random)));
         scenario.faults.extend(draw_orders(seed, &scenario.faults));
+        scenario.faults.extend(draw_unlogged_rows(seed, &scenario.faults));
         scenario
     }
 

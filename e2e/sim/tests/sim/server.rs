@@ -440,6 +440,7 @@ impl LocalSession for Session {
                 stale_slots: Vec::new(),
                 foreign_senders: Vec::new(),
                 has_active_clients: false,
+                has_waiting_commits: false,
                 allocated_buffers: None,
                 logical_slots: None,
                 access: Default::default(),
@@ -459,7 +460,8 @@ impl LocalSession for Session {
     }
 
     async fn end_conflicts(&self) -> Result<u64, SqlError> {
-        self.ask(0).await.map(|()| u64::from(self.process.block_replay(false)))
+        self.ask(0).await?;
+        Ok(u64::from(!self.process.replay_is_frozen.load(Ordering::SeqCst) && self.process.block_replay(false)))
     }
 
     async fn end_clients(&self) -> Result<(), SqlError> {

@@ -337,7 +337,7 @@ fn decide_waiting(input: &LocalInput<'_>, why: &str) -> LocalStep {
         (_, PostgresView::Standby { upstream: Some(_), .. }) => LocalStep::SetUpstream { upstream: None },
         // A start as a standby would empty its unlogged tables.
         (DataView::Ready { local, .. }, PostgresView::Stopped)
-            if input.instances <= 1
+            if (input.instances <= 1 || input.register.awaits_restart())
                 && input.register.is_holder(&local.member)
                 && (input.register.can_continue() || is_newly_upgraded(input, local)) =>
         {

@@ -104,6 +104,8 @@ pub struct Sample {
     pub foreign_senders: Vec<ForeignSender>,
     /// A client other than the agent runs a statement.
     pub has_active_clients: bool,
+    /// A commit waits for replicas.
+    pub has_waiting_commits: bool,
     /// How often a page was brought into the shared buffers; none if that is not known.
     pub allocated_buffers: Option<u64>,
 }
@@ -182,6 +184,7 @@ impl Sampler {
             logical_slots: Some(slots.iter().filter_map(|slot| slot.to_logical(in_recovery)).collect()),
             allocated_buffers: number("allocated_buffers").map(i64::unsigned_abs),
             has_active_clients: row.get("has_active_clients"),
+            has_waiting_commits: row.get("has_waiting_commits"),
             foreign_senders: senders.iter().filter_map(|sender| sender.to_foreign(&slots)).collect(),
         })
     }

@@ -97,6 +97,8 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
         status.silence = agent.server.silence();
         status.standbys.clone_from(&sample.standbys);
         status.health.late_replicas = late_replicas;
+        status.health.commits_await_checkpointer =
+            sample.has_waiting_commits && sample.synchronous_standby_names.is_empty();
         status.applied_quorum = applied;
         status.altered_parameters = altered;
         status.health.slots = slots;
@@ -140,6 +142,7 @@ pub fn show_silence(board: &Board) {
         status.silence = None;
         status.standbys.clear();
         status.health.late_replicas.clear();
+        status.health.commits_await_checkpointer = false;
         status.applied_quorum = None;
         status.pending_restart.clear();
         status.raised_parameters.clear();

@@ -199,6 +199,7 @@ mod tests {
             stale_slots: Vec::new(),
             foreign_senders: Vec::new(),
             has_active_clients: false,
+            has_waiting_commits: false,
             allocated_buffers: None,
             logical_slots: None,
             access: Default::default(),

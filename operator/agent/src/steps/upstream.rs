@@ -3,11 +3,8 @@
 use std::time::Duration;
 
 use pgherd_core::{
-    cluster::register::{Register, Term},
-    postgres::{
-        lsn::Lsn,
-        timeline::{TimelineHistory, TimelineId},
-    },
+    cluster::{promotions::may_be_namesake, register::Register},
+    postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
 
 use super::data_dir::read_local;
@@ -101,18 +98,13 @@ async fn observe_own(agent: &Agent, theirs: &TimelineHistory) -> Result<(Timelin
 pub async fn may_follow(agent: &Agent, register: &Register, theirs: &UpstreamState) -> Result<bool, StepError> {
     let (mine, lsn) = observe_own(agent, &theirs.history).await?;
     let diverged = wal_dir::is_diverged(&mine, lsn, &theirs.history)
-        || may_be_namesake(read_local(&agent.layout)?.term, register.term, mine.timeline, theirs.history.timeline);
+        // The rejoin compares the bytes then.
+        || (mine.timeline == theirs.history.timeline
+            && may_be_namesake(register, mine.timeline, read_local(&agent.layout)?.term));
     if diverged {
         tracing::warn!(timeline = %mine.timeline, lsn = %lsn, theirs = %theirs.history.timeline, "this standby is not on the primary's history");
         agent.server.set_diverged(true);
         agent.wake.notify_one();
     }
     Ok(!diverged)
-}
-
-/// Each term opens a timeline of its own. Whoever has followed earlier terms only and is on a timeline of that number
-/// already may have it from a promotion that came to nothing: the rejoin compares the bytes.
-#[must_use]
-fn may_be_namesake(local: Term, current: Term, mine: TimelineId, theirs: TimelineId) -> bool {
-    (Term(1)..current).contains(&local) && mine == theirs
 }

@@ -270,9 +270,10 @@ fn changed_reason<'a>(
     Some((Reason::parse(&now.reason)?, now))
 }
 
-/// Writes have stopped, and not for a hibernation, switchover, restore or upgrade.
+/// Writes have stopped, and not for a hibernation, switchover, restart, restore or upgrade.
 fn outage_began<'a>(old: &PostgresClusterStatus, new: &'a PostgresClusterStatus) -> Option<&'a Condition> {
-    let planned = [Reason::Hibernated, Reason::SwitchingOver, Reason::Restoring, Reason::Upgrading];
+    let planned =
+        [Reason::Hibernated, Reason::SwitchingOver, Reason::PrimaryRestarting, Reason::Restoring, Reason::Upgrading];
     let now = became(old, new, PRIMARY_AVAILABLE, Status::False).filter(|_| old.is_true(PRIMARY_AVAILABLE))?;
     planned.iter().all(|reason| now.reason != *reason).then_some(now)
 }

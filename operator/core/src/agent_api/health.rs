@@ -105,6 +105,12 @@ pub struct Health {
     /// The logical replication slots by name. None while PostgreSQL does not say.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slots: Option<BTreeMap<String, super::SlotState>>,
+    /// None from agents of 0.12.0, which neither report their unlogged relations nor stay down for a restart in place.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unlogged: Option<super::UnloggedReport>,
+    /// On a primary: commits still wait although `synchronous_standby_names` is empty. Only the checkpointer can release them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub commits_await_checkpointer: bool,
     /// Why one of its volumes is of no use at present.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume_fault: Option<VolumeFault>,

@@ -23,6 +23,7 @@ mod slots;
 mod slowness;
 mod standby;
 mod status;
+mod unlogged;
 mod upgrade;
 mod version;
 mod warming;
@@ -74,6 +75,7 @@ pub use status::{
     AppliedQuorum, CopyProgress, DivergentTail, InstanceStatus, Phase, PlainRefusals, Receiver, SourceReport, Standby,
     UpstreamSilence, VolumeRoom,
 };
+pub use unlogged::{UNLOGGED_NAMED, UnloggedReport};
 pub use upgrade::{UpgradeAnswer, UpgradeLosses, UpgradeQuestion, UpgradeReport};
 pub use warming::{PagesRequest, Warming};
 pub use work::{Work, WorkKind};

@@ -142,6 +142,23 @@ pub fn decide_step(input: &FailoverInput<'_>) -> Step {
     }
 }
 
+/// A sentence for each missing voter that has promised, and can't report because it has not replayed the WAL that it has.
+fn explain_replays(view: &ClusterView<'_>, missing: &[Voter]) -> String {
+    let is_replaying = |status: &&InstanceStatus| {
+        status.sealed_term == view.register.seal_term && status.postgres_up && status.replayed_lsn < status.received_lsn
+    };
+    let explain = |status: &InstanceStatus| {
+        let obstacle = status.health.replay_obstacle.as_ref();
+        let cause = obstacle.map(|it| format!(" (it stands still: {})", it.cause.trim_end_matches('.')));
+        format!(
+            "the failover waits for the replay of {}{}, because a voter answers only when it has replayed all of its WAL; ",
+            status.pod,
+            cause.unwrap_or_default()
+        )
+    };
+    missing.iter().filter_map(|voter| view.answer_of(voter)).filter(is_replaying).map(explain).collect()
+}
+
 /// Sealing has begun: collect promises, elect.
 fn decide_sealed(input: &FailoverInput<'_>) -> Step {
     let ClusterView { register, pods } = input.view;
@@ -175,6 +192,7 @@ fn decide_sealed(input: &FailoverInput<'_>) -> Step {
             return Step::Blocked { obstacle, missing: holder, why, candidates };
         }
         Election::Blocked { obstacle, missing, why, candidates } => {
+            let why = format!("{}{why}", explain_replays(view, &missing));
             return Step::Blocked { obstacle, missing, why, candidates };
         }
     };

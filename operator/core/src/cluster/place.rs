@@ -13,9 +13,10 @@ pub use self::{
 use super::{
     mode::Mode,
     switchover::{SwitchoverInput, SwitchoverVerdict, decide_switchover},
+    unreplicated::DataRule,
     view::ClusterView,
 };
-use crate::{agent_api::InstanceStatus, postgres::logical_slots::copies::list_unproven};
+use crate::agent_api::InstanceStatus;
 
 /// A replica on a preferred node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,7 +126,7 @@ fn find_obstacle(input: &ReturnInput<'_>, candidate: &Candidate) -> Option<Retur
         preferred: &[],
         waited_ms: 0,
         time_limit_ms: None,
-        awaits_slot_copies: false,
+        data_rule: DataRule::Keep,
     });
     let unfit = match verdict {
         SwitchoverVerdict::Begin { .. } => find_harm(primary, replica),
@@ -139,10 +140,6 @@ fn find_obstacle(input: &ReturnInput<'_>, candidate: &Candidate) -> Option<Retur
 
 /// Harm that a necessary switchover accepts. A preference is not worth it.
 fn find_harm(primary: &InstanceStatus, replica: &InstanceStatus) -> Option<String> {
-    let slots = list_unproven(primary, replica);
-    if !slots.is_empty() {
-        return Some(format!("a switchover could lose the logical replication slots {}", slots.join(", ")));
-    }
     if replica.volume_nearly_full && !primary.volume_nearly_full {
         return Some("its volume is nearly full".to_owned());
     }

@@ -101,6 +101,13 @@ pub fn same_promotion(register: &Register, timeline: TimelineId, term: Term, oth
     later.is_known.then_some(false)
 }
 
+/// Whether a member on the number of the primary's timeline may have that number from another promotion, which came to nothing. `term` is
+/// the highest term that it has followed. It may not if the register proves that the present term goes on with the timeline of that one.
+#[must_use]
+pub fn may_be_namesake(register: &Register, timeline: TimelineId, term: Term) -> bool {
+    (Term(1)..register.term).contains(&term) && same_promotion(register, timeline, term, register.term) != Some(true)
+}
+
 /// Where the way back along the claims ends.
 struct Origin {
     term: Term,

@@ -283,7 +283,8 @@ pub struct RestoreOrder {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Handover {
-    /// The pod that is preferred among those that are level; None for whoever is best.
+    /// The pod that is preferred among those that are level; None for whoever is best. It is the holder's own pod for a
+    /// [restart in place](crate::cluster::restart).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
     /// Why, for people: `switchover requested`, `node kn2 is being drained`.
@@ -379,6 +380,9 @@ pub struct CandidateVerdict {
     /// How far its WAL reaches; None when it did not answer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lsn: Option<Lsn>,
+    /// Pages of its data directory had failed their checksum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_damaged: bool,
     /// One sentence.
     pub why: String,
 }
@@ -403,11 +407,12 @@ impl Register {
     }
 
     /// Whether commits are acknowledged without the present holder once one of the voters has taken its place: then nobody
-    /// waits for it to come back as a standby. `may_write_alone` says that the successor does without the voters that it lacks.
+    /// waits for it to come back as a standby. `may_write_alone` says that the successor does without the voters that it lacks. A
+    /// holder that restarts in place has no successor.
     #[must_use]
     pub fn can_spare_holder(&self, may_write_alone: bool) -> bool {
         let needed = |set: &VoterSet| if may_write_alone { 0 } else { set.acks as usize };
-        self.sets().all(|set| set.voters.len() > needed(set))
+        !self.awaits_restart() && self.sets().all(|set| set.voters.len() > needed(set))
     }
 
     /// The holder has begun its term. It writes its boot nonce before it starts or promotes PostgreSQL.
@@ -458,13 +463,13 @@ impl Register {
         self.holder.as_ref().is_some_and(|holder| holder.pod_uid.is_empty() && holder.member.is_none())
     }
 
-    /// A primary without voters has stopped cleanly, and nothing else is planned for its data. The same data may go on without a
-    /// recovery, which would empty its unlogged tables.
+    /// A primary has stopped cleanly, and nothing else is planned for its data. It has no voters, or restarts in place. The same data
+    /// may go on without a recovery, which would empty its unlogged tables.
     #[must_use]
     pub fn can_continue(&self) -> bool {
         let has_stopped = self.state() == RoleState::Released && self.shutdown_lsn.is_some() && self.timeline.is_some();
         let is_planned = self.awaits_restore() || self.awaits_upgrade() || self.retirement().is_some();
-        has_stopped && !is_planned && self.sets().all(|set| set.voters.is_empty())
+        has_stopped && !is_planned && (self.awaits_restart() || self.sets().all(|set| set.voters.is_empty()))
     }
 
     /// W of the stricter of the sets in force.

@@ -4,7 +4,10 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use super::view::{ClusterView, receives, replay_lag};
+use super::{
+    unreplicated::{DataRule, find_loss},
+    view::{ClusterView, receives, replay_lag},
+};
 use crate::{
     agent_api::{InstanceStatus, Phase, Standby, Warming},
     cluster::{
@@ -40,7 +43,12 @@ pub enum SwitchoverCause {
         node: String,
     },
     /// Every other instance runs with the spec as it is now.
-    Update,
+    Update {
+        /// The holder could restart in place instead: it keeps its volume, and the user has not ruled that out.
+        is_optional: bool,
+    },
+    /// The holder was elected although pages of its data had failed their checksum.
+    Damage,
     /// The holder's volume goes with its pod.
     ClaimDeleted,
     /// The holder's ordinal is above the number of instances.
@@ -56,21 +64,20 @@ pub enum SwitchoverCause {
 }
 
 impl SwitchoverCause {
-    /// Whether the role waits for copies of the failover slots. It does not if a person, a drain or a deletion is waiting for the move.
+    /// A switchover that pgherd merely prefers loses no data that only the primary has (I27).
     #[must_use]
-    pub fn awaits_slot_copies(&self) -> bool {
-        matches!(self, Self::Update | Self::ScaleDown { .. })
+    pub fn data_rule(&self) -> DataRule {
+        match self {
+            Self::Update { is_optional: true } | Self::Damage | Self::Preference { .. } => DataRule::Keep,
+            Self::Update { is_optional: false } | Self::ScaleDown { .. } => DataRule::AwaitSlotCopies,
+            Self::Requested | Self::Drain { .. } | Self::ClaimDeleted => DataRule::GiveUp,
+        }
     }
 
     /// For how many milliseconds the role waits until its target has warmed its cache. A node that is drained may be gone soon.
     #[must_use]
     pub fn warming_timeout_ms(&self) -> u64 {
-        match self {
-            Self::Drain { .. } => 10_000,
-            Self::Requested | Self::Update | Self::ClaimDeleted | Self::ScaleDown { .. } | Self::Preference { .. } => {
-                120_000
-            }
-        }
+        if matches!(self, Self::Drain { .. }) { 10_000 } else { 120_000 }
     }
 }
 
@@ -79,7 +86,8 @@ impl fmt::Display for SwitchoverCause {
         match self {
             Self::Requested => f.write_str("switchover requested"),
             Self::Drain { node } => write!(f, "node {node} is being drained"),
-            Self::Update => f.write_str("the instances restart, and the primary is the last"),
+            Self::Update { .. } => f.write_str("the instances restart, and the primary is the last"),
+            Self::Damage => f.write_str("the primary was elected although its data is damaged"),
             Self::ClaimDeleted => f.write_str("a volume claim of the primary is being deleted"),
             Self::ScaleDown { instances } => write!(f, "the cluster is scaled down to {instances} instance(s)"),
             Self::Preference { node } => write!(f, "the primary returns to the preferred node {node}"),
@@ -104,8 +112,8 @@ pub struct SwitchoverInput<'a> {
     pub waited_ms: u64,
     /// After how long it is refused; None to wait for ever.
     pub time_limit_ms: Option<u64>,
-    /// By [`SwitchoverCause::awaits_slot_copies`].
-    pub awaits_slot_copies: bool,
+    /// By [`SwitchoverCause::data_rule`].
+    pub data_rule: DataRule,
 }
 
 /// What becomes of a request.
@@ -178,6 +186,16 @@ pub fn find_awaited_warming(
     (may_wait && warming != Warming::Done).then_some(warming)
 }
 
+/// The primary won its election although its damage was known, because it was ahead, and another instance has no known damage. A primary
+/// whose damage shows later stays: its replicas may have the same damage in pages that nobody has read there.
+#[must_use]
+pub fn should_leave_damaged_primary(view: &ClusterView<'_>) -> bool {
+    let Some(primary) = view.admitting_primary().filter(|it| it.health.checksum_failures > 0) else { return false };
+    let mut candidates = view.register.failover.iter().flat_map(|note| &note.candidates);
+    candidates.any(|candidate| candidate.pod == primary.pod && candidate.is_damaged)
+        && view.others().any(|other| other.member.is_some() && other.health.checksum_failures == 0)
+}
+
 /// Whether a slow stop of the holder may be cut short: the voters among its `standbys` have every commit, can elect a successor, and can
 /// acknowledge its commits. Otherwise they would have to wait for the holder's crash recovery, which takes longer than the stop.
 #[must_use]
@@ -197,7 +215,8 @@ fn choose(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatus
         None => best(input, holder, primary, fit)?,
     };
     let awaited = find_status(input.view, &chosen.0).map(|target| list_awaited(primary, target)).unwrap_or_default();
-    if input.awaits_slot_copies && input.waited_ms < SLOT_COPIES_TIMEOUT_MS && !awaited.is_empty() {
+    let may_wait = input.data_rule == DataRule::AwaitSlotCopies && input.waited_ms < SLOT_COPIES_TIMEOUT_MS;
+    if may_wait && !awaited.is_empty() {
         return Err(Unfit::Yet(format!(
             "{} has no usable copy of the failover slots {} yet; the switchover waits for that for at most {} minutes",
             chosen.0,
@@ -241,7 +260,10 @@ fn best(
     });
     match (found.into_iter().next(), waiting.is_empty()) {
         (Some(candidate), _) => Ok(candidate),
-        (None, false) => Err(Unfit::Yet(waiting.join("; "))),
+        (None, false) => {
+            waiting.dedup();
+            Err(Unfit::Yet(waiting.join("; ")))
+        }
         (None, true) if hopeless.is_empty() => Err(Unfit::Never("there is no other instance".to_owned())),
         (None, true) => Err(Unfit::Never(hopeless.join("; "))),
     }
@@ -285,7 +307,10 @@ fn fitness(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatu
         // Without the number, which would be another one in each round.
         return yet(format!("{pod} has more than {} of WAL to replay", render_bytes(MAX_REPLAY_LAG)));
     }
-    Ok(lag)
+    match find_loss(primary, Some(status)).filter(|_| input.data_rule == DataRule::Keep) {
+        Some(loss) => yet(loss),
+        None => Ok(lag),
+    }
 }
 
 fn find_status<'a>(view: &ClusterView<'a>, pod: &str) -> Option<&'a InstanceStatus> {

@@ -114,8 +114,8 @@ pub fn register_regranted(register: &Register, pod: &str, pod_uid: &str) -> Regi
     }
 }
 
-/// The same for a single instance. After a clean stop, the next term goes on with the timeline of the last one. That is safe because
-/// nobody else has written it, and the mark says where it must end.
+/// The same for a single instance, or a restart in place. After a clean stop, the next term goes on with the timeline of the last one.
+/// That is safe because nobody else has written it, and the mark says where it must end.
 #[must_use]
 pub fn register_continued(register: &Register, pod: &str, pod_uid: &str) -> Register {
     let next = register_regranted(register, pod, pod_uid);

@@ -133,12 +133,14 @@ impl<'a> ClusterView<'a> {
         })
     }
 
-    /// The primary lets clients in, and sends its WAL to fewer voters than a commit waits for.
+    /// The primary lets clients in, and sends its WAL to fewer voters than a commit waits for, or its checkpointer has yet to release
+    /// the commits.
     #[must_use]
     pub fn commits_wait(&self) -> bool {
         let set = self.register.quorum_to_apply();
         self.admitting_primary().is_some_and(|primary| {
-            set.voters.iter().filter(|voter| sends_to(primary, Some(&voter.member))).count() < set.acks as usize
+            let streaming = set.voters.iter().filter(|voter| sends_to(primary, Some(&voter.member))).count();
+            streaming < set.acks as usize || primary.health.commits_await_checkpointer
         })
     }
 

@@ -396,3 +396,13 @@ fn a_replica_with_damaged_pages_wins_only_if_it_has_more_wal() {
     let choose = |first| winner(&register(set(&[1, 2], 1)), &[first, report(2, 1000)]).0;
     assert_eq!([report(1, 1000), damaged(1000), damaged(1001)].map(choose), ["shop-1", "shop-2", "shop-1"]);
 }
+
+#[test]
+fn the_record_of_an_election_says_whether_its_winner_was_damaged() {
+    let reports = [SealReport { is_damaged: true, ..report(1, 1001) }, report(2, 1000)];
+    let Election::Winner { candidates, .. } = elect(&register(set(&[1, 2], 1)), &reports, ElectionRules::default())
+    else {
+        panic!("nobody has won")
+    };
+    assert_eq!(Vec::from_iter(candidates.iter().map(|it| it.is_damaged)), [true, false]);
+}

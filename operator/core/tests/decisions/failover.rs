@@ -531,3 +531,21 @@ fn an_agent_is_silent_from_the_first_request_until_the_last_one_is_given_up() {
     let second = Observation::update(Some(&first), 1_550, 500, "v1", &view);
     assert_eq!((second.unreachable_ms("c-0"), second.lease_unchanged_ms()), (Some(1_050), 550));
 }
+
+#[test]
+fn an_election_that_waits_for_the_replay_of_a_voter_says_so() {
+    let explain = |replayed: u64| {
+        let mut scene = Scene::new(1);
+        scene.register = register_sealed(&scene.register);
+        scene.lose(0);
+        let (received_lsn, replayed_lsn) = (Lsn(900), Lsn(replayed));
+        let sealed = InstanceStatus { sealed_term: Term(3), received_lsn, replayed_lsn, ..status(2) };
+        scene.pods.insert("c-2".into(), reachable(sealed));
+        match scene.step(Some(&[seal(1, 900)])) {
+            Step::Blocked { obstacle: Obstacle::QuorumMissing, why, .. } => why,
+            step => panic!("{step:?}"),
+        }
+    };
+    assert!(explain(100).starts_with("the failover waits for the replay of c-2"), "{}", explain(100));
+    assert!(explain(900).starts_with("only 1 of 2"), "{}", explain(900));
+}

@@ -17,6 +17,7 @@ mod props_schedule;
 mod props_text;
 mod quorum;
 mod replica_source;
+mod restart;
 mod restore;
 mod rollout;
 mod slowness;

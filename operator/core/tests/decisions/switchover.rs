@@ -1,11 +1,12 @@
 //! Planned changes of the primary and forced promotions, by example and by properties.
 
 mod place;
+mod unreplicated;
 
 use std::collections::BTreeMap;
 
 use pgherd_core::{
-    agent_api::{ArchiveFinding, InstanceStatus, Phase, Receiver, SealReport, SlotState, Standby},
+    agent_api::{ArchiveFinding, InstanceStatus, Phase, Receiver, SealReport, SlotState, Standby, UnloggedReport},
     cluster::{
         election::{Election, ElectionRules, elect},
         force::{ForceError, decide_force, parse_force},
@@ -31,6 +32,8 @@ use proptest::prelude::*;
 use crate::pods::{Pod, Pods, view};
 
 const HERE: u64 = 0x1000_0000;
+/// A rollout in which the primary gets another volume.
+const NEEDED_UPDATE: SwitchoverCause = SwitchoverCause::Update { is_optional: false };
 
 fn member(ordinal: u32) -> MemberId {
     MemberId(format!("m{ordinal}"))
@@ -50,6 +53,7 @@ fn status(ordinal: u32) -> InstanceStatus {
     );
     let mut status: InstanceStatus = serde_json::from_str(&json).expect("a status");
     (status.received_lsn, status.replayed_lsn) = (Lsn(HERE), Lsn(HERE));
+    status.health.unlogged = Some(UnloggedReport::NOTHING);
     status.receiver = (!primary).then(|| Receiver { streaming: true, silent_ms: 100, upstream: "c-0".into() });
     let standby = |ordinal| Standby {
         member: member(ordinal),
@@ -107,7 +111,7 @@ impl Scene {
             preferred: &self.preferred,
             waited_ms: self.waited_ms,
             time_limit_ms: Some(TIMEOUT_MS),
-            awaits_slot_copies: SwitchoverCause::Requested.awaits_slot_copies(),
+            data_rule: SwitchoverCause::Requested.data_rule(),
         })
     }
 
@@ -121,7 +125,7 @@ impl Scene {
             preferred: &self.preferred,
             waited_ms: self.waited_ms,
             time_limit_ms: None,
-            awaits_slot_copies: cause.awaits_slot_copies(),
+            data_rule: cause.data_rule(),
         })
     }
 
@@ -164,7 +168,7 @@ fn the_replica_with_usable_copies_of_the_slots_is_preferred() {
     ] {
         let mut scene = Scene::new(3, 1);
         scene.set_slots(states);
-        assert_eq!(begins(&scene.need(&SwitchoverCause::Update)), expected, "{states:?}");
+        assert_eq!(begins(&scene.need(&NEEDED_UPDATE)), expected, "{states:?}");
         assert_eq!(begins(&scene.ask(Some("c-1"))), "c-1", "the user's choice holds");
     }
 }
@@ -183,13 +187,13 @@ fn a_rollout_waits_a_bounded_time_for_a_copy_and_a_drain_or_a_request_does_not()
     ] {
         let mut scene = Scene::new(3, 1);
         scene.set_slots([primary, replicas, replicas]);
-        let verdict = scene.need(&SwitchoverCause::Update);
+        let verdict = scene.need(&NEEDED_UPDATE);
         let names_slot = matches!(&verdict, SwitchoverVerdict::Wait { why } if why.contains("slots feed"));
         assert_eq!(names_slot, waits, "{primary:?} and {replicas:?}: {verdict:?}");
         assert_eq!(begins(&scene.need(&SwitchoverCause::Drain { node: "n".into() })), "c-1");
         assert_eq!(begins(&scene.ask(None)), "c-1");
         scene.waited_ms = SLOT_COPIES_TIMEOUT_MS;
-        assert_eq!(begins(&scene.need(&SwitchoverCause::Update)), "c-1");
+        assert_eq!(begins(&scene.need(&NEEDED_UPDATE)), "c-1");
     }
 }
 

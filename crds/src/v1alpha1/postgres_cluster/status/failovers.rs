@@ -52,6 +52,9 @@ pub struct LastFailover {
     /// From the last sign that commits worked until they worked again, in milliseconds. Absent until then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub without_writes_ms: Option<i64>,
+    /// The first unlogged tables and sequences that the change of the primary has emptied. Absent if that is not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub emptied: Option<Vec<String>>,
     /// True if `withoutWritesMs` is only a lower bound, because no operator saw the outage begin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub without_writes_at_least: Option<bool>,

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use pgherd_agent::base::{identity::Identity, status_board::Board};
 use pgherd_core::{
     agent_api::{
-        AppliedQuorum, ArchiveFinding, InstanceStatus, Phase, Receiver, SealReport, Standby, UpstreamSilence,
-        VolumeContent, VolumeRoom,
+        AppliedQuorum, ArchiveFinding, Health, InstanceStatus, Phase, Receiver, SealReport, Standby, UnloggedReport,
+        UpstreamSilence, VolumeContent, VolumeRoom,
     },
     cluster::register::{MemberId, Register, Term},
     postgres::{
@@ -116,6 +116,7 @@ impl Instance {
     pub(super) fn new(identity: &Identity, revision: String) -> Self {
         let status = InstanceStatus {
             config: Some(revision),
+            health: Health { unlogged: Some(UnloggedReport::NOTHING), ..Health::default() },
             volume: Some(VolumeRoom { size: 1 << 30, free: 900 << 20, reserved: 0 }),
             stale_collations: Some(Vec::new()),
             content: Some(VolumeContent::Empty),

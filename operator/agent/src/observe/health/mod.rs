@@ -15,6 +15,7 @@ pub mod replay;
 mod slot_copies;
 mod slow_resets;
 mod tablespaces;
+mod unlogged;
 
 use std::{sync::Arc, time::Duration};
 
@@ -53,6 +54,7 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         slot_copies::keep_refreshing(&agent),
         slow_resets::keep_reporting(&agent),
         tablespaces::keep_reporting(&agent),
+        unlogged::keep_reporting(&agent),
         extension_uses::keep_reporting(&agent),
     );
 }

@@ -105,6 +105,7 @@ impl LockoutWatch {
             stale_slots: Vec::new(),
             foreign_senders: Vec::new(),
             has_active_clients: false,
+            has_waiting_commits: false,
             allocated_buffers: None,
             logical_slots: None,
         })

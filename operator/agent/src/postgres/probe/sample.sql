@@ -29,6 +29,7 @@ SELECT in_recovery, pg_conf_load_time()::text AS conf_loaded_at, activity.*,
 FROM (SELECT pg_is_in_recovery() AS in_recovery) server, (SELECT
     bool_or(backend_type = 'checkpointer' AND wait_event IN ('CheckpointerMain', 'CheckpointWriteDelay')) IS TRUE AS checkpointer_sleeps,
     bool_or(backend_type = 'checkpointer' AND wait_event_type = 'IO') IS TRUE AS checkpointer_works,
+    bool_or(wait_event = 'SyncRep') IS TRUE AS has_waiting_commits,
     min(wait_event) FILTER (WHERE backend_type = 'startup') AS startup_waits_for,
     count(*) FILTER (WHERE backend_type = 'client backend') AS clients,
     bool_or(backend_type = 'client backend'

@@ -10,6 +10,7 @@ mod memory;
 mod place;
 mod plan;
 mod rebuild;
+mod restart;
 pub mod restore;
 mod restore_room;
 pub mod rollout;
@@ -23,6 +24,7 @@ pub use self::{
     place::Placement,
     plan::{PlannedAction, PlannedChanges},
     rebuild::find_rebuilt_pod,
+    restart::{RestartChange, RestartChangeKind},
     restore_room::{find_restore_size, judge_room},
     rollout::{PodResize, PodRestart},
     switchover::{Answer, Request, SwitchoverStep},
@@ -42,12 +44,13 @@ pub(super) fn plan_instead_of_failover(input: &PlanInput<'_>, memory: &mut Memor
         plan.stalled = Some(lost);
         return false;
     }
-    let wakes = hibernation::plan_waking(input, &mut memory.changes.waking_since_ms, plan);
-    if wakes {
+    let awaits_primary = hibernation::plan_waking(input, &mut memory.changes.waking_since_ms, plan)
+        || restart::plan_restart(input, &mut memory.changes.restart, plan);
+    if awaits_primary {
         // It may be the spec that keeps the last primary's pod from coming up.
         rollout::plan_rollout(input, &mut memory.changes.rollout, plan);
     }
-    wakes
+    awaits_primary
 }
 
 /// Plans the changes that act only where the failover and the register have left the round's action free.

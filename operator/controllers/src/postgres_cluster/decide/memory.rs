@@ -1,5 +1,7 @@
 //! What failure detection carries from round to round. Losing it costs time and numbers in the status, never safety.
 
+use std::collections::BTreeMap;
+
 use pgherd_core::cluster::{
     former_primary::FailoverClock,
     observation::Observation,
@@ -26,6 +28,8 @@ pub struct Memory {
     pub awaited_winner: Option<AwaitedWinner>,
     /// The last failover that was completed here.
     pub last_failover: Option<LastFailover>,
+    /// The unlogged relations in use that the primaries of the last two terms have reported last.
+    pub used_unlogged: BTreeMap<Term, Vec<String>>,
     /// Since when too few voters stream for a commit to be acknowledged.
     pub commits_wait_since_ms: Option<u64>,
     /// Which voters are missing, for mode `Preferred`.
@@ -68,6 +72,11 @@ impl Memory {
         let since_ms = self.commits_wait_since_ms.unwrap_or(now.monotonic_ms);
         self.commits_wait_since_ms = view.commits_wait().then_some(since_ms);
         let present = lease.register.term;
+        if let Some(primary) = view.admitting_primary() {
+            // The report of the term before is needed until the switchover from that term is in the status.
+            self.used_unlogged.retain(|term, _| term.next() == present);
+            self.used_unlogged.extend(primary.health.used_unlogged_relations().map(|used| (present, used.to_vec())));
+        }
         if self.term_since.is_none_or(|(term, _)| term != present) {
             self.term_since = Some((present, now.monotonic_ms));
         }

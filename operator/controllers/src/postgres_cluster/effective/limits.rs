@@ -29,6 +29,7 @@ impl Limits {
                 // Only a round that applies the spec can make the StatefulSet again.
                 PlannedAction::ReplaceStatefulSet { .. } => self.is_valid,
                 // A check is the first step of a restore or an upgrade.
+                PlannedAction::RestartInPlace(change) => self.can_start_pods || !change.register.awaits_restart(),
                 PlannedAction::Check(_) => self.is_valid,
                 PlannedAction::HandOver(_)
                 | PlannedAction::Rebuild(_)

@@ -1,5 +1,6 @@
 //! Warnings about what happened once on an instance.
 
+use pgherd_core::cluster::unreplicated::render_relations;
 use pgherd_crds::{PostgresClusterStatus, Reason};
 
 /// The reason and the note of each incident that is new in this status.
@@ -33,6 +34,17 @@ pub(super) fn decide(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -
             let advice = "Use SET LOCAL or ALTER ROLE ... SET instead, or upgrade to PostgreSQL 18";
             events.push(("PoolerResetSlow", format!("{pod}: {}. {advice}", reset.message)));
         }
+    }
+    if let Some(failover) = &new.last_failover
+        && let Some(emptied @ [_, ..]) = failover.emptied.as_deref()
+        && old.last_failover.as_ref().is_none_or(|before| before.term != failover.term || before.emptied.is_none())
+    {
+        let note = format!(
+            "{} has become the primary with empty unlogged tables, because PostgreSQL does not replicate them: {}",
+            failover.to,
+            render_relations(emptied)
+        );
+        events.push((Reason::UnloggedTablesEmptied.as_str(), note));
     }
     for slot in new.logical_slots.iter().filter(|slot| slot.lost) {
         if !old.logical_slots.iter().any(|before| before.name == slot.name && before.lost) {

@@ -14,6 +14,7 @@ impl Round<'_> {
             PlannedAction::HandOver(step) => self.hand_over(step, memory).await?,
             PlannedAction::Rebuild(request) => self.rebuild_instance(request).await,
             PlannedAction::Restart(restart) => self.restart_pod(restart).await,
+            PlannedAction::RestartInPlace(change) => self.change_restart(change).await?,
             PlannedAction::ReplaceStatefulSet { uid } => self.replace_stateful_set(uid).await,
             PlannedAction::Resize(resize) => self.resize_pod(resize, &mut memory.changes.rollout).await,
             PlannedAction::Check(check) => self.check(check, &mut memory.changes).await,

@@ -114,8 +114,7 @@ fn read_reply<A>(pod: &ObservedPod, reply: Result<A, AgentCallError>, refused: f
         Ok(answer) => Some(answer),
         // An instance whose pod was not restarted since pgherd was upgraded.
         Err(AgentCallError::Refused { status: 404, .. }) => {
-            let effect = "With replicas, that restart empties the unlogged tables";
-            Some(refused(format!("{} runs an earlier version of pgherd: {RESTART}. {effect}", pod.name)))
+            Some(refused(format!("{} runs an earlier version of pgherd: {RESTART}", pod.name)))
         }
         Err(error) => {
             tracing::warn!(pod = pod.name, error = error_chain(&error), "failed to ask about a restore or an upgrade");

@@ -7,12 +7,12 @@ use kube::{
 };
 use serde_json::json;
 
-use super::{AT_ONCE_MS, Round};
+use super::{AT_ONCE_MS, ExecuteError, Round};
 use crate::{
     kubernetes::answers::is_gone_or_changed,
     postgres_cluster::{
         build::stateful_set::containers::CONTAINER,
-        decide::changes::{PodResize, PodRestart, rollout::RolloutMemory},
+        decide::changes::{PodResize, PodRestart, RestartChange, RestartChangeKind, rollout::RolloutMemory},
         observe::pod::REVISION_LABEL,
     },
     telemetry::error_chain,
@@ -56,6 +56,25 @@ impl Round<'_> {
                 );
             }
         }
+    }
+
+    /// Writes the register that begins the primary's restart in place, or gives it up.
+    pub(super) async fn change_restart(&mut self, change: &RestartChange) -> Result<(), ExecuteError> {
+        self.done.requeue_after_ms = AT_ONCE_MS;
+        let Some(seen) = self.observed.register() else { return Ok(()) };
+        // The route leaves the primary while it is down, so it must be able to return. A pod that is ending can't wait for this test.
+        let is_serving = self.observed.holder_pod().is_some_and(|pod| !pod.terminating) && !seen.released;
+        if is_serving {
+            self.rehearse_route().await?;
+        }
+        if self.replace_if_same(seen, &change.register).await?.is_some() {
+            self.wake_all();
+            match change.kind {
+                RestartChangeKind::Begin => self.tell(EventType::Normal, "PrimaryRestarting", &change.note),
+                RestartChangeKind::GiveUp => self.tell(EventType::Warning, "RestartGivenUp", &change.note),
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the StatefulSet and leaves its pods alone; the next round makes it anew, and it takes them over.

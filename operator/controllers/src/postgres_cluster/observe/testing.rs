@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{
-        AppliedQuorum, ArchiveFinding, FollowerStage, FollowerStatus, InstanceStatus, Phase, Reached, Receiver,
-        SealReport, Standby, VolumeContent, Work, WorkKind,
+        AppliedQuorum, ArchiveFinding, FollowerStage, FollowerStatus, Health, InstanceStatus, Phase, Reached, Receiver,
+        SealReport, Standby, UnloggedReport, VolumeContent, Work, WorkKind,
     },
     cluster::register::{Holder, MemberId, Register, Term, Voter, VoterSet},
     postgres::{
@@ -91,7 +91,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         progress: None,
         work: None,
         archive: Default::default(),
-        health: Default::default(),
+        health: Health { unlogged: Some(UnloggedReport::NOTHING), ..Health::default() },
         promise: None,
         admits_clients: false,
         cancelled_waits: 0,

@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
     agent_api::{DivergentTail, InstanceStatus},
-    cluster::{removal::commits::Whereabouts, view::receives},
+    cluster::{register::Term, removal::commits::Whereabouts, view::receives},
 };
 use pgherd_crds::v1alpha1::postgres_cluster::{EarlierFailover, ElectionStatus, FailoverCandidate, LastFailover};
 
@@ -35,8 +35,20 @@ pub(super) fn last_failover(input: &StatusInput<'_>) -> Option<LastFailover> {
         without_writes_at_least: record
             .without_writes_at_least
             .or((measured.is_some() && outage.is_none()).then_some(true)),
+        emptied: record.emptied.clone().or_else(|| list_emptied(input, record)),
         cause: cause.filter(|_| record.planned != Some(true)),
         ..record.clone()
+    })
+}
+
+/// Before a switchover, the former primary has said which unlogged relations were in use. After a failure, any of them may have been.
+fn list_emptied(input: &StatusInput<'_>, record: &LastFailover) -> Option<Vec<String>> {
+    // An older record ended before this operator led, so the tables may be newer than it.
+    input.memory.last_failover.as_ref().filter(|own| own.term == record.term)?;
+    let used = input.memory.used_unlogged.get(&Term(record.term.saturating_sub(1)));
+    used.filter(|_| record.planned == Some(true)).cloned().or_else(|| {
+        let successor = input.holder_status().filter(|status| status.term.0 == record.term)?;
+        successor.health.unlogged_relations().map(<[String]>::to_vec)
     })
 }
 

@@ -12,6 +12,8 @@ use super::Problems;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValidatedUpdates {
     pub strategy: UpdateStrategy,
+    /// A rollout switches over even if that loses unlogged rows or logical slots.
+    pub always_switches_over: bool,
     windows: Vec<UpdateWindow>,
 }
 
@@ -32,13 +34,14 @@ fn parse_window(window: &UpdateWindow) -> Result<Window, (&'static str, String)>
 
 pub(super) fn validate_updates(spec: &PostgresClusterSpec, problems: &mut Problems) -> ValidatedUpdates {
     let updates = spec.updates.clone().unwrap_or_default();
+    let always_switches_over = updates.always_switches_over();
     let windows = updates.windows.unwrap_or_default();
     for (index, window) in windows.iter().enumerate() {
         if let Err((field, why)) = parse_window(window) {
             problems.add(format!("spec.updates.windows[{index}].{field}"), why);
         }
     }
-    ValidatedUpdates { strategy: updates.strategy.unwrap_or_default(), windows }
+    ValidatedUpdates { strategy: updates.strategy.unwrap_or_default(), always_switches_over, windows }
 }
 
 #[cfg(test)]

@@ -28,12 +28,13 @@ impl Ballot<'_> {
             let copied = self.sealed.iter().any(|report| report.pod == voter.pod);
             let why =
                 if copied { "its registered data directory was replaced by a new copy" } else { "did not answer" };
-            CandidateVerdict { pod: voter.pod, timeline: None, lsn: None, why: why.to_owned() }
+            CandidateVerdict { pod: voter.pod, timeline: None, lsn: None, is_damaged: false, why: why.to_owned() }
         });
         let answered = sealed.chain(uncounted).map(|(report, why)| CandidateVerdict {
             pod: report.pod.clone(),
             timeline: Some(report.history.timeline),
             lsn: Some(report.reach()),
+            is_damaged: report.is_damaged,
             why,
         });
         answered.chain(silent).collect()

@@ -33,15 +33,17 @@ pub fn list_lost<'a>(primary: &'a InstanceStatus, replica: &InstanceStatus) -> V
     valid.filter(|(name, state)| survives_on(replica, name, *state) == Some(false)).map(|(name, _)| name).collect()
 }
 
-/// All valid slots that are not known to survive on this replica, including those of migrations and table copies.
+/// All valid slots that are not known to survive on this replica, including those of migrations and table copies. Without a replica,
+/// those are all valid slots.
 #[must_use]
-pub fn list_unproven<'a>(primary: &'a InstanceStatus, replica: &InstanceStatus) -> Vec<&'a str> {
+pub fn list_unproven<'a>(primary: &'a InstanceStatus, replica: Option<&InstanceStatus>) -> Vec<&'a str> {
     let slots: Vec<(&str, Option<SlotState>)> = match &primary.health.slots {
         Some(slots) => slots.iter().map(|(name, state)| (name.as_str(), Some(*state))).collect(),
         None => primary.logical_slots.iter().map(|name| (name.as_str(), None)).collect(),
     };
     let valid = slots.into_iter().filter(|(_, state)| *state != Some(SlotState::Invalid));
-    valid.filter(|(name, state)| survives_on(replica, name, *state) != Some(true)).map(|(name, _)| name).collect()
+    let survives = |name, state| replica.and_then(|replica| survives_on(replica, name, state)) == Some(true);
+    valid.filter(|(name, state)| !survives(name, *state)).map(|(name, _)| name).collect()
 }
 
 /// Those of [`list_lost`] that a wait can save.

@@ -84,10 +84,10 @@ fn a_replica_that_would_do_harm_does_not_get_the_role_back() {
 fn the_preference_only_breaks_ties_in_another_switchover() {
     let mut scene = Scene::new(3, 1);
     scene.preferred = vec!["c-2".into()];
-    assert_eq!(begins(&scene.need(&SwitchoverCause::Update)), "c-2");
+    assert_eq!(begins(&scene.need(&NEEDED_UPDATE)), "c-2");
     assert_eq!(begins(&scene.ask(Some("c-1"))), "c-1");
     scene.change(2, |it| it.replayed_lsn = Lsn(HERE - (2 << 20)));
-    assert_eq!(begins(&scene.need(&SwitchoverCause::Update)), "c-1");
+    assert_eq!(begins(&scene.need(&NEEDED_UPDATE)), "c-1");
     scene.lose(2);
     scene.register.quorum.acks = 0;
     assert_eq!(begins(&scene.need(&SwitchoverCause::Drain { node: "n0".into() })), "c-1");

@@ -5,7 +5,7 @@ use pgherd_core::{
     cluster::{register::Term, restore::RestoreRequest},
 };
 
-use super::{place::PlaceMemory, rollout::RolloutMemory};
+use super::{place::PlaceMemory, restart::RestartMemory, rollout::RolloutMemory};
 use crate::clock::Now;
 
 /// An answer holds for so long, in milliseconds; then it is asked again.
@@ -28,6 +28,10 @@ pub struct ChangesMemory {
     pub waking_since_ms: Option<u64>,
     /// Of a change that instances restart for.
     pub rollout: RolloutMemory,
+    /// Of the primary's restart in place.
+    pub restart: RestartMemory,
+    /// The term whose switchover was begun only because it would lose nothing.
+    pub lossless_term: Option<Term>,
     /// Of the preferred place of the primary.
     pub place: PlaceMemory,
     /// What an instance said to a restore in place.
@@ -48,7 +52,7 @@ pub enum WarmingWait {
 impl ChangesMemory {
     /// The time asleep must not count against a rollout, or against the wait for the last primary.
     pub fn sleep(&mut self) {
-        (self.rollout, self.waking_since_ms) = Default::default();
+        (self.rollout, self.restart, self.waking_since_ms) = Default::default();
     }
 
     /// For how long this has been waited for, in milliseconds, from when it was asked for the first time in a row.

@@ -16,7 +16,7 @@ use pgherd_core::cluster::{
 use pgherd_crds::v1alpha1::postgres_cluster::{PreferenceStatus, RolloutPhase, UpdateStrategy};
 
 use self::stored::{read_record, write_record};
-use super::{Action, Plan, PlanInput, PlannedAction, SwitchoverStep};
+use super::{Action, Plan, PlanInput, PlannedAction, PlannedChanges, SwitchoverStep};
 use crate::postgres_cluster::decide::find_mode;
 use crate::postgres_cluster::{observe::ObservedPod, validate::ValidatedPreference};
 
@@ -106,7 +106,7 @@ pub(super) fn plan_place(
             barred,
             is_chosen: record.is_chosen,
             is_automatic: input.cluster.updates.strategy == UpdateStrategy::Automatic,
-            is_busy: is_busy(input, plan),
+            is_busy: is_busy(input, &plan.changes),
             is_time: is_time(&input.cluster.updates.windows(), input.now.wall),
         }))),
     };
@@ -176,8 +176,8 @@ fn list_candidates(
 }
 
 /// A rollout that waits or has stopped counts too, because it may be holding the primary where it is on purpose.
-fn is_busy(input: &PlanInput<'_>, plan: &Plan) -> bool {
+pub(super) fn is_busy(input: &PlanInput<'_>, changes: &PlannedChanges) -> bool {
     let cluster = input.cluster;
-    let rolls = plan.changes.rollout.as_ref().is_some_and(|rollout| rollout.phase != RolloutPhase::Completed);
-    rolls || plan.changes.turn.running.is_some() || cluster.is_stand_in || cluster.requests.rebuild.is_some()
+    let rolls = changes.rollout.as_ref().is_some_and(|rollout| rollout.phase != RolloutPhase::Completed);
+    rolls || changes.turn.running.is_some() || cluster.is_stand_in || cluster.requests.rebuild.is_some()
 }

@@ -3,7 +3,7 @@
 use pgherd_core::cluster::changes::Turn;
 use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, RolloutStatus, SwitchoverStatus, UpgradeStatus};
 
-use super::{Answer, Check, PodResize, PodRestart, Request, SwitchoverStep, place::PlannedPlace};
+use super::{Answer, Check, PodResize, PodRestart, Request, RestartChange, SwitchoverStep, place::PlannedPlace};
 
 /// How far they have come.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,7 +19,7 @@ pub struct PlannedChanges {
     /// How far a change has come that instances restart for; None where nothing can be said now.
     pub rollout: Option<RolloutStatus>,
     /// Only the primary still has to restart for the rollout.
-    pub(super) updates_primary: bool,
+    pub(super) updates_primary: Option<PrimaryUpdate>,
     /// It was hibernated, and the data that was written last has not answered yet.
     pub wakes: bool,
     /// What became of a restore in place, where one is asked for.
@@ -30,6 +30,15 @@ pub struct PlannedChanges {
     pub(super) check: Option<Check>,
     /// The primary's pod must not be evicted.
     pub protect_primary: bool,
+}
+
+/// How the primary gets a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum PrimaryUpdate {
+    /// Its role moves first. See [`pgherd_core::cluster::switchover::SwitchoverCause::Update`].
+    Switchover { is_optional: bool },
+    /// It restarts in place. The text says what a switchover could lose.
+    InPlace { loss: String },
 }
 
 /// A step of a planned change.
@@ -43,6 +52,8 @@ pub enum PlannedAction {
     Resize(PodResize),
     /// A pod is made anew for a change of the spec.
     Restart(PodRestart),
+    /// The restart in place of a primary with replicas begins, or is given up.
+    RestartInPlace(RestartChange),
     /// The StatefulSet is made anew, with other claim templates; its pods stay.
     ReplaceStatefulSet {
         /// As it was seen.

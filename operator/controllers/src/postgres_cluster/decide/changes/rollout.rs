@@ -8,6 +8,7 @@ mod instances;
 mod memory;
 mod message;
 mod old_agent;
+mod primary;
 mod resize;
 mod volumes;
 
@@ -36,6 +37,7 @@ use self::{
 pub use self::{memory::RolloutMemory, resize::PodResize};
 use super::{
     Action, Plan, PlanInput, PlannedAction,
+    plan::PrimaryUpdate,
     switchover::{Answer, Request},
 };
 use crate::postgres_cluster::{
@@ -286,7 +288,11 @@ impl Round<'_> {
             ));
         }
         let waits = is_of_primary && updates.strategy == UpdateStrategy::Supervised;
-        let annotation = if self.instances.len() == 1 { "pgherd.dev/restart=now" } else { "pgherd.dev/switchover=any" };
+        let annotation = match self.choose_primary_update() {
+            _ if self.instances.len() == 1 => "pgherd.dev/restart=now".to_owned(),
+            PrimaryUpdate::InPlace { loss } => format!("pgherd.dev/restart=now, because {loss}"),
+            PrimaryUpdate::Switchover { .. } => "pgherd.dev/switchover=any".to_owned(),
+        };
         waits.then(|| format!("{holder}, the primary, is next: it waits for the annotation {annotation}"))
     }
 
@@ -332,22 +338,13 @@ impl Round<'_> {
                 };
                 true
             }
-            // A switchover would wait for that instance, and that instance waits for the primary's restart.
-            RolloutStep::MovePrimary if self.has_held_instance() => {
-                let Some(pod) = self.input.observed.holder_pod().filter(|pod| !pod.terminating) else { return false };
-                plan.action = restart(pod, Vec::new());
-                true
-            }
-            RolloutStep::MovePrimary => {
-                plan.changes.updates_primary = true;
-                true
-            }
+            RolloutStep::MovePrimary => self.update_primary(plan),
             RolloutStep::Done | RolloutStep::Wait { .. } => false,
         }
     }
 }
 
-fn restart(pod: &ObservedPod, claims: Vec<Claim>) -> Action {
+pub(super) fn restart(pod: &ObservedPod, claims: Vec<Claim>) -> Action {
     Action::Planned(PlannedAction::Restart(PodRestart { pod: pod.name.clone(), uid: pod.uid.clone(), claims }))
 }
 

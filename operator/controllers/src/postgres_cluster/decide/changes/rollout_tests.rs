@@ -1,5 +1,8 @@
 //! Whole rollouts, round by round over published statuses.
 
+#[path = "rollout_tests/unreplicated.rs"]
+mod unreplicated;
+
 use pgherd_core::agent_api::Lockout;
 use pgherd_crds::{PostgresClusterStatus, Reason};
 
@@ -214,12 +217,12 @@ fn replicas_that_admit_no_session_delay_a_rollout_and_hold_it_only_for_another_i
         pod.images = vec![Some("new".to_owned())];
         let status = pod.answer.as_mut().expect("an answer");
         (status.health.lockout, status.refuses_clients) = (Some(Lockout::Subtransactions), true);
-        assert!(!cluster.rounds(20).changes.updates_primary);
+        assert_eq!(cluster.rounds(20).changes.updates_primary, None);
         assert_eq!(cluster.restarted.len(), restarted);
         assert!(cluster.rollout().message.as_ref().expect("a message").contains("64 subtransactions"));
     }
     cluster.seen.pods[0].images = vec![Some("new".to_owned())];
-    assert!(cluster.rounds(1).changes.updates_primary);
+    assert_eq!(cluster.rounds(1).changes.updates_primary, Some(PrimaryUpdate::Switchover { is_optional: true }));
 }
 
 #[test]
@@ -307,7 +310,7 @@ fn only_a_single_instance_gets_the_present_agent_before_a_major_upgrade() {
     for _ in 0..20 {
         cluster.round(|cluster| cluster.upgrade = Some(upgrade.clone()));
     }
-    assert_eq!(cluster.restarted, [""; 0], "the switchover would empty the unlogged tables");
+    assert_eq!(cluster.restarted, [""; 0], "the restart could move the primary");
     let turn = cluster.round(|cluster| (cluster.instances, cluster.upgrade) = (1, Some(upgrade.clone()))).changes.turn;
     assert_eq!(turn.running, Some(Change::Rollout));
 }

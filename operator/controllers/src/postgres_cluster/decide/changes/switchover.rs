@@ -1,5 +1,5 @@
 //! Planned changes of the primary: because somebody asked, because its node is being drained or its volume claim deleted,
-//! because the cluster is scaled down below it, or because another node is preferred. Pure; whether a change may begin is decided in `pgherd_core`.
+//! because the cluster is scaled down below it, because it is damaged, or because another node is preferred. Pure; whether a change may begin is decided in `pgherd_core`.
 //!
 //! A request is an annotation. It is dropped once the register holds the handover, or once it was refused: what follows
 //! comes from the register alone, so that a manifest that is applied again repeats nothing.
@@ -13,9 +13,10 @@ use pgherd_core::{
         register::Register,
         switchover::{
             RELEASE_TIMEOUT_MS, SwitchoverCause, SwitchoverInput, SwitchoverVerdict, TIMEOUT_MS, decide_switchover,
-            find_awaited_warming,
+            find_awaited_warming, should_leave_damaged_primary,
         },
         transitions::{register_handed_over, register_handover_withdrawn},
+        unreplicated::{DataRule, render_relations},
     },
     postgres::logical_slots::copies::list_lost,
 };
@@ -24,7 +25,10 @@ use pgherd_crds::{
     v1alpha1::postgres_cluster::{CacheWarming, SwitchoverPhase, SwitchoverStatus},
 };
 
-use super::{Action, ChangesMemory, Plan, PlanInput, PlannedAction, PlannedChanges, WarmingWait, place};
+use super::{
+    Action, ChangesMemory, Plan, PlanInput, PlannedAction, PlannedChanges, WarmingWait, place, plan::PrimaryUpdate,
+    restart,
+};
 use crate::postgres_cluster::{decide::find_mode, observe::ObservedPod};
 
 /// A node that is to be drained while no replica can take over is let go after this many milliseconds: managed services
@@ -103,10 +107,17 @@ pub(super) fn plan_switchover(input: &PlanInput<'_>, memory: &mut ChangesMemory,
     let wish = if busy { None } else { find_wish(input, &plan.changes) };
     let is_return = wish.as_ref().is_some_and(|wish| matches!(wish.cause, SwitchoverCause::Preference { .. }));
     plan.changes.protect_primary = protects(input, memory, wish.as_ref());
+    let has_wish = wish.is_some();
     match wish {
         Some(wish) if idle => plan_wish(input, wish, memory, plan),
         Some(_) => {}
         None => (memory.waiting, memory.warming) = (None, None),
+    }
+    // A drain or a scale-down moves the role anyway, so it comes first.
+    if let (Some(PrimaryUpdate::InPlace { loss }), Some(holder), false) =
+        (&plan.changes.updates_primary, input.observed.holder_pod(), has_wish)
+    {
+        plan.action = restart::begin(input, holder, loss, &mut memory.restart);
     }
     if busy && idle {
         plan_open_switchover(input, memory, plan);
@@ -133,17 +144,30 @@ fn plan_open_switchover(input: &PlanInput<'_>, memory: &ChangesMemory, plan: &mu
         at: None,
     };
     let holder = super::holder_name(input.view.register);
-    if left_ms > 0 {
-        plan.note = Some(format!("{}: waiting for {holder} to stop", handover.reason));
-        plan.changes.switchover = Some(status(SwitchoverPhase::Running, format!("waiting for {holder} to stop")));
-        plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Await { left_ms }));
+    let stall = (left_ms == 0).then(|| {
+        format!("{holder} made no progress with its stop for {} s and stays primary", RELEASE_TIMEOUT_MS / 1_000)
+    });
+    if let Some(message) = stall.or_else(|| find_new_rows(input, memory)) {
+        let (register, status) = (Box::new(register), status(SwitchoverPhase::Withdrawn, message));
+        plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Withdraw { register, status }));
         return;
     }
-    let message =
-        format!("{holder} made no progress with its stop for {} s and stays primary", RELEASE_TIMEOUT_MS / 1_000);
-    let step =
-        SwitchoverStep::Withdraw { register: Box::new(register), status: status(SwitchoverPhase::Withdrawn, message) };
-    plan.action = Action::Planned(PlannedAction::HandOver(step));
+    plan.note = Some(format!("{}: waiting for {holder} to stop", handover.reason));
+    if input.view.register.awaits_restart() {
+        restart::watch_stop(input, plan);
+    } else {
+        plan.changes.switchover = Some(status(SwitchoverPhase::Running, format!("waiting for {holder} to stop")));
+        plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Await { left_ms }));
+    }
+}
+
+/// The checkpoint before a switchover can take minutes, in which an empty unlogged table may get rows.
+fn find_new_rows(input: &PlanInput<'_>, memory: &ChangesMemory) -> Option<String> {
+    let register = input.view.register;
+    let must_keep = memory.lossless_term == Some(register.term) && !register.awaits_restart();
+    let primary = input.view.admitting_primary().filter(|_| must_keep)?;
+    let used = primary.health.used_unlogged_relations().filter(|used| !used.is_empty())?;
+    Some(format!("{} stays primary, because the unlogged tables {} have got rows", primary.pod, render_relations(used)))
 }
 
 /// What calls for another primary: first what somebody asked for.
@@ -168,15 +192,21 @@ fn find_wish(input: &PlanInput<'_>, changes: &PlannedChanges) -> Option<Wish> {
     if !lasts(input.observed.holder_pod()?) && input.observed.pods.iter().any(lasts) {
         return by_itself(SwitchoverCause::ClaimDeleted);
     }
-    if changes.updates_primary {
-        return by_itself(SwitchoverCause::Update);
+    match changes.updates_primary {
+        Some(PrimaryUpdate::Switchover { is_optional }) => return by_itself(SwitchoverCause::Update { is_optional }),
+        Some(PrimaryUpdate::InPlace { .. }) => return None,
+        // During a rollout, a replica may have an image that the primary's indexes don't fit.
+        None if should_leave_damaged_primary(input.view) && !place::is_busy(input, changes) => {
+            return by_itself(SwitchoverCause::Damage);
+        }
+        None => {}
     }
     let target = changes.place.as_ref()?.find_target()?.clone();
     Some(Wish { cause: SwitchoverCause::Preference { node: target.node }, target: Some(target.pod), request: None })
 }
 
 /// Pods that must not become primary, each with the reason.
-fn barred(input: &PlanInput<'_>) -> BTreeMap<String, String> {
+pub(super) fn barred(input: &PlanInput<'_>) -> BTreeMap<String, String> {
     let draining = |node: &String| input.observed.draining.as_ref().is_some_and(|nodes| nodes.contains(node));
     let pods = input.observed.pods.iter().filter_map(|pod| {
         let why = if pod.terminating {
@@ -209,7 +239,7 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
         preferred: plan.changes.place.as_ref().map(|place| place.preferred.as_slice()).unwrap_or_default(),
         waited_ms,
         time_limit_ms: wish.request.is_some().then_some(time_limit_ms),
-        awaits_slot_copies: wish.cause.awaits_slot_copies(),
+        data_rule: wish.cause.data_rule(),
     });
     let reason = wish.cause.to_string();
     let status = |phase: SwitchoverPhase, target: Option<String>, message: Option<String>| SwitchoverStatus {
@@ -232,6 +262,7 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
                 return;
             }
             let Some(register) = register_handed_over(input.view.register, Some(&target), &reason) else { return };
+            memory.lossless_term = (wish.cause.data_rule() == DataRule::Keep).then_some(register.term);
             let warning = warn_of_lost_slots(input, &target);
             let status = status(SwitchoverPhase::Running, Some(target), warning);
             plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Begin {
@@ -289,6 +320,8 @@ fn protects(input: &PlanInput<'_>, memory: &mut ChangesMemory, wish: Option<&Wis
 fn answer_while_busy(input: &PlanInput<'_>) -> Option<Answer> {
     let value = input.cluster.requests.switchover.clone()?;
     let refused = match &input.view.register.handover {
+        // The request stays, and is carried out afterwards.
+        Some(_) if input.view.register.awaits_restart() => return None,
         Some(handover) if value.eq_ignore_ascii_case(ANY) || handover.target.as_ref() == Some(&value) => None,
         Some(handover) => {
             let target = handover.target.as_deref().unwrap_or("another instance");

@@ -2,7 +2,10 @@
 
 use pgherd_core::{
     agent_api::Phase,
-    cluster::register::{FailoverKind, Register},
+    cluster::{
+        register::{FailoverKind, Register},
+        state::RoleState,
+    },
 };
 use pgherd_crds::{Reason, v1alpha1::conditions::PRIMARY_AVAILABLE};
 
@@ -44,6 +47,9 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
         if let Some(cleanup) = cleanup_proceeds(input).filter(|cleanup| cleanup.reason == Reason::WraparoundReached) {
             return unavailable(Reason::WraparoundReached, cleanup.message);
         }
+        if let Some(why) = explain_checkpointer(input) {
+            return unavailable(Reason::CheckpointerAwaited, why);
+        }
         if let Some(why) = explain_waiting_commits(input, register) {
             return unavailable(Reason::CommitsWait, why);
         }
@@ -53,6 +59,11 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
             Reason::Serving,
             format!("{} serves as primary of term {}", holder.pod, register.term),
         );
+    }
+    if is_restarting(input, register) {
+        let message =
+            format!("{} restarts in place, so that it keeps its unlogged tables and logical slots", holder.pod);
+        return unavailable(Reason::PrimaryRestarting, message);
     }
     let is_planned = is_switching_over(input, register);
     if register.is_sealing() {
@@ -87,6 +98,14 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
     unavailable(reason, message)
 }
 
+/// The holder has stopped for a restart in place, or is starting in the term that this has begun.
+fn is_restarting(input: &StatusInput<'_>, register: &Register) -> bool {
+    let is_known = input.published(PRIMARY_AVAILABLE).is_some_and(|known| known.reason == Reason::PrimaryRestarting);
+    let is_starting = register.state() == RoleState::Held && register.failover.is_none();
+    let is_well = register.stall.is_none() && !register.is_sealing() && input.plan.blocked.is_none();
+    is_well && (register.awaits_restart() || (is_known && is_starting))
+}
+
 /// The holder was asked to hand over, or its successor is being promoted.
 fn is_switching_over(input: &StatusInput<'_>, register: &Register) -> bool {
     let was_planned = register.failover.as_ref().is_some_and(|note| note.kind == FailoverKind::Switchover);
@@ -114,6 +133,19 @@ fn explain_holder(input: &StatusInput<'_>, pod: &ObservedPod, register: &Registe
         Phase::Restoring => format!("{name} is Restoring and takes no writes: {}", said(&status.message)),
         phase => format!("{name} is {phase:?} and takes no writes"),
     }
+}
+
+/// Commits hang although they need no replica any more.
+fn explain_checkpointer(input: &StatusInput<'_>) -> Option<String> {
+    let waited_ms = input.now.monotonic_ms.saturating_sub(input.memory.commits_wait_since_ms?);
+    let primary = input.holder_status().filter(|status| status.health.commits_await_checkpointer)?;
+    (waited_ms >= TOLERATED_WAIT_MS).then(|| {
+        format!(
+            "commits need no replica any more, but they wait until the checkpointer of {} has read that setting. It does so when it has \
+             finished syncing files",
+            primary.pod
+        )
+    })
 }
 
 /// Why commits hang, once they have for longer than a replica needs to connect.

@@ -1,7 +1,11 @@
 //! Changes of the primary, before, while and after they happen.
 
 use pgherd_core::{
-    cluster::register::{Handover, Term},
+    agent_api::UnloggedReport,
+    cluster::{
+        register::{Handover, Term},
+        restart::register_restarting,
+    },
     postgres::lsn::Lsn,
 };
 use pgherd_crds::{names::keys, v1alpha1::postgres_cluster::SwitchoverStatus};
@@ -148,4 +152,34 @@ fn a_container_that_ran_out_of_memory_is_reported_once_although_no_failover_foll
     let killed_again = restart(3_000, true);
     assert_eq!(events(&killed, &killed_again), ["ProcessKilled"]);
     assert_eq!(restart(4_000, false).members, killed_again.members, "another crash does not erase it");
+}
+
+#[test]
+fn a_failover_reports_all_unlogged_tables_once_and_a_switchover_only_those_that_had_rows() {
+    let names = |names: &[&str]| Vec::from_iter(names.iter().map(|name| (*name).to_owned()));
+    for (planned, used, emptied) in
+        [(None, &[][..], &["a", "b"][..]), (Some(true), &["b"], &["b"]), (Some(true), &[], &[])]
+    {
+        let mut round = Round::new(OFF, settled(at(1), "1", 0));
+        let report = UnloggedReport::Found { relations: names(&["a", "b"]), used: names(used) };
+        round.observed.pods[0].answer.as_mut().unwrap().health.unlogged = Some(report);
+        let before = round.next();
+        (round.register().term, round.register().seal_term) = (Term(2), Term(2));
+        round.observed.pods[0].answer.as_mut().unwrap().term = Term(2);
+        round.memory.last_failover = Some(LastFailover { term: 2, planned, ..LastFailover::default() });
+        let [after, later] = [round.next(), round.next()];
+        assert_eq!(after.last_failover.as_ref().unwrap().emptied, Some(names(emptied)));
+        assert_eq!(events(&before, &after).contains(&"UnloggedTablesEmptied"), !emptied.is_empty());
+        assert!(!events(&after, &later).contains(&"UnloggedTablesEmptied"));
+    }
+}
+
+#[test]
+fn a_restart_in_place_is_no_unplanned_outage() {
+    let mut round = Round::new(OFF, settled(at(1), "1", 0));
+    let before = round.next();
+    *round.register() = Register { released: true, ..register_restarting(round.register()).unwrap() };
+    let during = round.next();
+    assert_eq!((value(&during, "PrimaryAvailable").1, during.attention.as_deref()), ("PrimaryRestarting", None));
+    assert_eq!(events(&before, &during), [""; 0]);
 }

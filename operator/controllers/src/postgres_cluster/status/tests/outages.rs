@@ -116,3 +116,14 @@ fn a_silent_primary_loses_its_role_in_the_status_as_soon_as_it_has_a_successor()
     (holder.pod, holder.pod_uid) = ("shop-1".into(), "u1".into());
     assert_eq!(roles(round.next()), ["unknown", "primary", "replica"]);
 }
+
+#[test]
+fn commits_that_wait_for_the_checkpointer_are_reported_after_some_seconds() {
+    let mut round = Round::new(MINIMAL, settled(at(1), "1", 0));
+    round.next();
+    round.observed.pods[0].answer.as_mut().unwrap().health.commits_await_checkpointer = true;
+    let words = [(); 4].map(|()| value(&round.next(), "PrimaryAvailable").1.to_owned());
+    assert_eq!(words, ["Serving", "Serving", "Serving", "CheckpointerAwaited"]);
+    round.observed.pods[0].answer.as_mut().unwrap().health.commits_await_checkpointer = false;
+    assert_eq!(value(&round.next(), "PrimaryAvailable").1, "Serving");
+}

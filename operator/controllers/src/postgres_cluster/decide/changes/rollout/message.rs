@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use pgherd_core::cluster::rollout::RolloutStep;
 use serde_json::{Map, Value};
 
-use super::{RESTARTED_AT, Round, instances::count_current};
+use super::{PrimaryUpdate, RESTARTED_AT, Round, instances::count_current};
 use crate::postgres_cluster::decide::holder_name;
 
 const PARAMETERS: &str = "/postgresql/parameters";
@@ -18,7 +18,15 @@ impl Round<'_> {
                 format!("{pod} restarts next, and commits wait for it, as spec.synchronous says")
             }
             RolloutStep::Restart { pod, .. } => format!("{pod} restarts next"),
-            RolloutStep::MovePrimary => format!("the primary role moves away from {holder}, which then restarts"),
+            RolloutStep::MovePrimary => match self.choose_primary_update() {
+                PrimaryUpdate::InPlace { loss } => format!("{holder} restarts in place, because {loss}"),
+                PrimaryUpdate::Switchover { .. } => {
+                    format!("the primary role moves away from {holder}, which then restarts")
+                }
+            },
+            RolloutStep::Wait { .. } if self.input.view.register.awaits_restart() => {
+                format!("{holder} restarts in place")
+            }
             RolloutStep::Wait { pods } if pods.is_empty() => format!("waiting for {holder}"),
             RolloutStep::Wait { pods } => {
                 format!("waiting for {}{}", pods.join(", "), self.explain_lockout(pods).unwrap_or_default())

@@ -12,8 +12,7 @@ pub(super) fn is_in_the_way(cluster: &ValidatedCluster, observed: &Observed) -> 
     is_old && awaits_upgrade(cluster)
 }
 
-/// It can't tell what a major upgrade would lose. With replicas the user has to ask for the restart, because its switchover empties the
-/// unlogged tables.
+/// It can't tell what a major upgrade would lose. With replicas the user has to ask for the restart, because it may move the primary.
 fn awaits_upgrade(cluster: &ValidatedCluster) -> bool {
     let phase = cluster.status.upgrade.as_ref().map(|upgrade| &upgrade.phase);
     cluster.instances == 1
