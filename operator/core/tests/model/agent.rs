@@ -2,6 +2,7 @@
 //! rules are those of `operator/agent` (`decide.rs`, `steps/`), which this crate can't reach.
 
 use super::{
+    decisions::is_doubted,
     protocol::Protocol,
     rules::Rule,
     state::{Answer, COPIES, Id, Member, PODS, Primary, Run, Set, State, pod_of},
@@ -17,6 +18,8 @@ pub(crate) enum Deed {
     Start,
     /// Tells the register that the holder's server is down.
     Release,
+    /// A primary that is asked to restart stops cleanly, and says so.
+    ShutDown,
     /// A primary that the register no longer names notices it.
     Stop,
     /// Promises, and reports.
@@ -36,10 +39,11 @@ pub(crate) enum Deed {
 }
 
 impl Deed {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::Crash,
         Self::Start,
         Self::Release,
+        Self::ShutDown,
         Self::Stop,
         Self::Seal,
         Self::Lead,
@@ -58,6 +62,7 @@ impl Protocol {
             Deed::Crash => crash(state, pod),
             Deed::Start => self.start(state, pod),
             Deed::Release => release(state, pod),
+            Deed::ShutDown => shut_down(state, pod),
             Deed::Stop => stop(state, pod),
             Deed::Seal => self.seal(state, pod),
             Deed::Lead => lead(state, pod),
@@ -73,6 +78,12 @@ impl Protocol {
         let (register, member) = (state.register, &mut state.members[pod]);
         if member.run != Run::Down {
             return None;
+        }
+        let is_shut_down = std::mem::take(&mut member.is_shut_down);
+        if is_shut_down && register.timeline.is_some() && holds(state, pod) {
+            // The term goes on with the timeline of the last one.
+            (state.members[pod].term, state.members[pod].promoted) = (register.term, register.term);
+            state.register.taken_up = true;
         }
         state.members[pod].run = match leads(state, pod) {
             true => self.primary(&state.members[pod].wal, register.to_apply()),
@@ -100,7 +111,7 @@ impl Protocol {
             return None;
         }
         if !self.is_off(Rule::Seal) {
-            member.sealed = register.seal;
+            (member.sealed, member.is_shut_down) = (register.seal, false);
             let upstream = member.upstream().filter(|_| self.is_off(Rule::ReceiverWait));
             member.run = Run::Standby { upstream };
         }
@@ -146,7 +157,10 @@ impl Protocol {
         let upstream = pod_of(register.holder);
         let (holder, member) = (state.members[upstream], state.members[pod]);
         holder.primary().filter(|_| upstream != pod && !register.is_sealing())?;
-        let left = (1..holder.promoted).contains(&member.term) && member.wal.timeline() == holder.wal.timeline();
+        let timeline = member.wal.timeline();
+        let left = (1..holder.promoted).contains(&member.term)
+            && timeline == holder.wal.timeline()
+            && is_doubted(register, timeline, member.term);
         let diverged = member.wal.is_diverged(&holder.wal) || (left && !self.is_off(Rule::TermBeforeFollowing));
         let entered = member.term >= register.term;
         let idle = member.upstream().map(usize::from) == Some(upstream) && !diverged && entered;
@@ -170,7 +184,8 @@ impl Protocol {
         let member = &mut state.members[pod];
         let led_another = member.was_primary && member.wal.timeline() == holder.wal.timeline();
         if holder.wal.starts_with(&member.wal) && !led_another {
-            *member = Member { term, was_primary: false, run: Run::Standby { upstream }, ..*member };
+            *member =
+                Member { term, was_primary: false, is_shut_down: false, run: Run::Standby { upstream }, ..*member };
             return Some(());
         }
         let sealed = if led_another { 0 } else { member.sealed };
@@ -217,6 +232,19 @@ fn release(state: &mut State, pod: usize) -> Option<()> {
         return None;
     }
     state.register.released = true;
+    Some(())
+}
+
+/// The replicas that have all other WAL get the last record too.
+fn shut_down(state: &mut State, pod: usize) -> Option<()> {
+    let before = state.members[pod];
+    before.primary().filter(|_| state.register.restarts && leads(state, pod) && !before.wal.is_full())?;
+    let mut wal = before.wal;
+    wal.push(PROMOTION, wal.timeline());
+    let is_level = |member: &&mut Member| member.upstream().map(usize::from) == Some(pod) && member.wal == before.wal;
+    state.members.iter_mut().filter(is_level).for_each(|replica| replica.wal = wal);
+    state.members[pod] = Member { wal, is_shut_down: true, run: Run::Down, ..before };
+    (state.register.released, state.register.shutdown) = (true, Some(before.wal.len()));
     Some(())
 }
 

@@ -2,7 +2,9 @@
 //! without harm, or a model that is too weak to show the harm, would be found by the missing counterexample.
 
 use super::{
-    protocol::{ALONE, BLOCKED, FAILOVER, I1, I2, I4_FAILED, I4_SEEN, PREDECESSOR, REJOIN, VOTERS},
+    protocol::{
+        ALONE, BLOCKED, CONTINUED, FAILOVER, I1, I2, I4_FAILED, I4_SEEN, PREDECESSOR, REJOIN, VOTERS, WITHOUT_LAGGING,
+    },
     rules::{Bounds, Rule},
     runs::{describe, explore},
     scripts,
@@ -138,6 +140,29 @@ fn the_voters_may_follow_the_replicas_at_any_time() {
     let name = "two replicas leave and return";
     assert_reached(&holds(name, bounds), &[ALONE, FAILOVER]);
     needs(name, bounds, Rule::AppliedBeforeReplaced, &[I1, I2, I4_SEEN]);
+}
+
+#[test]
+fn a_replica_whose_replay_lags_may_lose_its_vote_at_any_time_and_the_last_one_keeps_it() {
+    let budget = Budget { wishes: 2, ..NOTHING };
+    let bounds = Bounds { is_preferred: true, unfit_ones_lag: true, budget, ..Bounds::SMALL };
+    let name = "the replay of two replicas lags in turn";
+    assert_reached(&holds(name, bounds), &[WITHOUT_LAGGING, FAILOVER]);
+    needs(name, bounds, Rule::PendingProven, &[I1, I2]);
+    needs(name, bounds, Rule::Barrier, &[I1]);
+}
+
+#[test]
+fn a_restart_in_place_needs_no_election_but_the_compare_and_swap() {
+    let bounds = Bounds { restarts: true, terms: 3, ..Bounds::SMALL };
+    assert_reached(&holds("restarts in place and failovers", bounds), &[CONTINUED, FAILOVER]);
+    let budget = Budget { wishes: 1, ..NOTHING };
+    let alone = Bounds { pods: 2, is_preferred: true, writes: 2, budget, ..bounds };
+    assert_reached(&holds("a restart in place of a primary that may write alone", alone), &[CONTINUED, ALONE]);
+    let (name, script): (_, &[&[_]]) = ("a restart in place and a slow operator", &[scripts::A_LATE_END_OF_A_RESTART]);
+    let slow = Bounds { terms: 2, budget: Budget { pauses: 1, ..NOTHING }, script, ..bounds };
+    holds(name, slow);
+    needs(name, slow, Rule::CompareAndSwap, &[I1, I2]);
 }
 
 #[test]

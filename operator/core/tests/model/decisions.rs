@@ -4,17 +4,23 @@
 use std::{cell::RefCell, collections::HashMap};
 
 use pgherd_core::{
-    agent_api::{AppliedQuorum, ArchiveFinding, InstanceStatus, SealReport, Timings},
+    agent_api::{AppliedQuorum, ArchiveFinding, InstanceStatus, Phase, SealReport, Timings},
     cluster::{
         election::ElectionRules,
         failover::{FailoverInput, Step, decide_step},
         mode::Mode,
         observation::Observation,
         preferred::{Attendance, Distance, Presence, Replica, choose_voters, register_without_absent_voters},
-        promotions::register_promoted,
+        promotions::{may_be_namesake, register_promoted},
         quorum::{Membership, commit_pending, may_replace_pending, plan_set, plan_voters},
         register::{Holder, MemberId, Promotion, Register, Term, Voter, VoterSet},
-        transitions::{register_claimed, register_observed, register_regranted, register_sealed, register_with_voters},
+        restart::{
+            PodStage, RestartInput, RestartStep, decide_restart, register_restart_given_up, register_restarting,
+        },
+        transitions::{
+            register_claimed, register_continued, register_observed, register_regranted, register_sealed,
+            register_with_voters,
+        },
     },
     postgres::{
         lsn::Lsn,
@@ -35,12 +41,16 @@ pub(crate) enum Question {
     /// Sealing has begun and these reports came back. The election is held over the first register, which only a switched
     /// off rule makes another one than the second.
     Sealed { elected_over: Reg, register: Reg, reports: [Option<Answer>; PODS], mode: Mode },
+    /// The holder is to restart in place.
+    Restarting { register: Reg },
+    /// It may have stopped for that, and these members run.
+    Stopped { register: Reg, answering: [Option<Id>; PODS], is_overdue: bool, mode: Mode },
     /// The holder serves on this timeline.
     Serving { register: Reg, timeline: u8 },
     /// The holder applies this set.
     Applied { register: Reg, applied: Set, passed: bool },
-    /// The holder applies this set, these members stream, and these are there.
-    Members { register: Reg, applied: Set, streaming: u16, present: u16, desired: u8, is_preferred: bool },
+    /// The holder applies this set, these members stream, these do so with a late replay, and these are there.
+    Members { register: Reg, applied: Set, streaming: u16, lagging: u16, present: u16, desired: u8, is_preferred: bool },
 }
 
 thread_local! {
@@ -64,17 +74,21 @@ fn ask(question: Question) -> Option<Reg> {
             let others = reports.iter().flatten().map(|answer| answer.id).filter(|id| *id != register.holder);
             fit_to_followers(claimed, &Vec::from_iter(others), mode)
         }
+        Question::Restarting { register } => register_restarting(&from(register))?,
+        Question::Stopped { register, answering, is_overdue, mode } => {
+            end_restart(register, &Vec::from_iter(answering.into_iter().flatten()), is_overdue, mode)?
+        }
         Question::Serving { register, timeline } => register_observed(&from(register), &serving(register, timeline))?,
         Question::Applied { register, applied, passed } => {
             let register = from(register);
             register_with_voters(&register, commit_pending(&register, &report_applied(applied, passed))?)
         }
-        Question::Members { register, applied, streaming, present, desired, is_preferred } => {
+        Question::Members { register, applied, streaming, lagging, present, desired, is_preferred } => {
             let (streaming, present): (Vec<_>, Vec<_>) = (voters(streaming).collect(), voters(present).collect());
             let members = Membership { streaming: &streaming, present: &present, removed_pods: &[] };
             let (register, desired) = (from(register), u32::from(desired));
             let planned = match is_preferred {
-                true => plan_set(&register, choose(&register, &streaming, desired)),
+                true => plan_set(&register, choose(&register, &streaming, lagging, desired)),
                 false => plan_voters(&register, &members, desired),
             };
             let may_replace = may_replace_pending(&register, Some(&report_applied(applied, false)));
@@ -90,11 +104,32 @@ fn report_applied(set: Set, barrier_passed: bool) -> AppliedQuorum {
 }
 
 /// Any time may have passed, so a missing voter is dropped at once.
-fn choose(register: &Register, fit: &[Voter], wanted: u32) -> VoterSet {
-    let replica =
-        |voter: &Voter| Replica { voter: voter.clone(), distance: Distance::OtherNode, presence: Presence::Confirming };
-    let replicas: Vec<Replica> = fit.iter().map(replica).collect();
+fn choose(register: &Register, fit: &[Voter], lagging: u16, wanted: u32) -> VoterSet {
+    let fit = fit.iter().map(|voter| (voter.clone(), Presence::Confirming));
+    let all = fit.chain(voters(lagging).map(|voter| (voter, Presence::Lagging)));
+    let replicas =
+        Vec::from_iter(all.map(|(voter, presence)| Replica { voter, distance: Distance::OtherNode, presence }));
     choose_voters(wanted, register.quorum_to_apply(), &replicas, &Attendance::default(), 0)
+}
+
+/// The holder's answer may be old, so it always says that PostgreSQL is down.
+fn end_restart(reg: Reg, followers: &[Id], is_overdue: bool, mode: Mode) -> Option<Register> {
+    let (register, pod) = (from(reg), pod_of(reg.holder));
+    let answer = InstanceStatus { phase: Phase::Stopped, ..status(reg.holder, register.term, false) };
+    let pods: Pods = [(pod_name(pod), Pod { uid: uid(pod), status: Some(answer) })].into();
+    let (stage, idle_ms) = if is_overdue { (PodStage::Ending, u64::MAX) } else { (PodStage::Current, 0) };
+    match decide_restart(&RestartInput { view: &view(&register, &pods), pod: stage, idle_ms, is_forced: false })? {
+        RestartStep::Continue { pod_uid } => {
+            Some(fit_to_followers(register_continued(&register, &pod_name(pod), &pod_uid), followers, mode))
+        }
+        RestartStep::GiveUp { .. } => Some(register_restart_given_up(&register)),
+        RestartStep::ReplacePod | RestartStep::Wait => None,
+    }
+}
+
+/// Whether a member that has followed `term` may be on another timeline of this number than the holder.
+pub(crate) fn is_doubted(register: Reg, timeline: u8, term: u8) -> bool {
+    may_be_namesake(&from(register), TimelineId(u32::from(timeline)), Term(u64::from(term)))
 }
 
 fn fit_to_followers(register: Register, followers: &[Id], mode: Mode) -> Register {
@@ -213,11 +248,12 @@ fn from(reg: Reg) -> Register {
         address: None,
         member: Some(member(reg.holder)),
     };
-    Register {
+    let register = Register {
         term: Term(u64::from(reg.term)),
         seal_term: Term(u64::from(reg.seal)),
         holder: Some(holder),
         released: reg.released,
+        shutdown_lsn: reg.shutdown.map(|at| Lsn(u64::from(at))),
         timeline: reg.timeline.map(|timeline| TimelineId(u32::from(timeline))),
         system_id: Some("7".to_owned()),
         quorum: set(reg.quorum),
@@ -225,7 +261,10 @@ fn from(reg: Reg) -> Register {
         predecessor: reg.predecessor.and_then(|id| voters(1 << id).next()),
         promotions: promotions(reg.promotions),
         ..Register::default()
-    }
+    };
+    // The request was written before any seal.
+    let asked = register_restarting(&Register { seal_term: register.term, ..register.clone() });
+    Register { handover: asked.filter(|_| reg.restarts).and_then(|asked| asked.handover), ..register }
 }
 
 fn promotions(known: [(u8, u8); TERMS]) -> Vec<Promotion> {
@@ -255,6 +294,8 @@ fn into(register: &Register) -> Reg {
         seal: small(register.seal_term.0),
         holder: id_of(holder),
         released: register.released,
+        restarts: register.awaits_restart(),
+        shutdown: register.shutdown_lsn.map(|lsn| small(lsn.0)),
         taken_up: register.holder.as_ref().is_some_and(|holder| !holder.boot_nonce.is_empty()),
         timeline: register.timeline.map(|timeline| small(u64::from(timeline.0))),
         quorum: set(&register.quorum),

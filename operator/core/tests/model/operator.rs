@@ -17,6 +17,10 @@ pub(crate) enum Operation {
     Claim { pods: u8 },
     /// Nothing is wrong: record what the holder reports, commit or plan the voters.
     Settle,
+    /// Ask the holder to restart in place.
+    Restart,
+    /// The holder has stopped for that. It goes on, unless it `is_overdue`.
+    EndRestart { is_overdue: bool },
 }
 
 impl Protocol {
@@ -27,6 +31,10 @@ impl Protocol {
             if state.register.term < self.bounds.terms {
                 operations.push(Operation::Suspect { alone: false });
                 operations.push(Operation::Suspect { alone: true });
+                if self.bounds.restarts {
+                    operations.push(Operation::Restart);
+                    operations.extend([true, false].map(|is_overdue| Operation::EndRestart { is_overdue }));
+                }
             }
             return;
         }
@@ -47,6 +55,11 @@ impl Protocol {
                 decide(Question::Suspected { register: state.register, answering, mode: self.mode() })
             }
             Operation::Claim { pods } => self.claimed(state, pods),
+            Operation::Restart => decide(Question::Restarting { register: state.register }),
+            Operation::EndRestart { is_overdue } => {
+                let answering = state.members.map(|member| member.answers().then_some(member.id));
+                decide(Question::Stopped { register: state.register, answering, is_overdue, mode: self.mode() })
+            }
             Operation::Settle if self.is_off(Rule::PredecessorForgotten) => {
                 self.settled(state).map(|next| Reg { predecessor: state.register.predecessor, ..next })
             }
@@ -100,10 +113,12 @@ impl Protocol {
         let is_fit = |member: &&Member| state.unfit & 1 << pod_of(member.id) == 0;
         let mask = |members: &mut dyn Iterator<Item = &Member>| members.fold(0_u16, |mask, it| mask | 1 << it.id);
         let streaming = mask(&mut state.members.iter().filter(streams).filter(is_fit));
+        let all = mask(&mut state.members.iter().filter(streams));
+        let lagging = if self.bounds.unfit_ones_lag { all & !streaming } else { 0 };
         let present = mask(&mut state.members.iter().filter(|member| member.answers()));
         let applied = if self.is_off(Rule::AppliedBeforeReplaced) { register.to_apply() } else { applied };
         let (desired, is_preferred) = (state.desired, self.bounds.is_preferred);
-        decide(Question::Members { register, applied, streaming, present, desired, is_preferred })
+        decide(Question::Members { register, applied, streaming, lagging, present, desired, is_preferred })
     }
 
     /// What changes with the register beside the register itself.

@@ -94,6 +94,8 @@ impl Model for Protocol {
             seal: 1,
             holder: 0,
             released: false,
+            restarts: false,
+            shutdown: None,
             taken_up: true,
             timeline: Some(1),
             quorum,
@@ -186,6 +188,14 @@ impl Model for Protocol {
                 let mut replicas = state.members.iter().filter(|member| member.id != state.register.holder);
                 replicas.all(|replica| state.acked & !replica.wal.transactions() != 0)
             }),
+            Property::sometimes(CONTINUED, |_, state: &State| {
+                let is_follower = |it: &Member| it.term > 1 && it.upstream().is_some() && usize::from(it.id) < PODS;
+                serves(state) && state.register.timeline == Some(1) && state.members.iter().any(is_follower)
+            }),
+            Property::sometimes(WITHOUT_LAGGING, |_, state: &State| {
+                let register = state.register;
+                register.term == 1 && register.pending.is_none() && register.quorum.voters.count_ones() == 1
+            }),
             Property::sometimes(REJOIN, |_, state: &State| {
                 let pods = u8::try_from(PODS).unwrap_or(0);
                 state
@@ -206,6 +216,8 @@ pub(crate) const BLOCKED: &str = "with W = 1 of N = 2 a failover is blocked";
 pub(crate) const PREDECESSOR: &str = "a second failover is decided by the seal of the first primary";
 pub(crate) const VOTERS: &str = "a change of voters is committed";
 pub(crate) const ALONE: &str = "a primary acknowledges a commit that no replica has";
+pub(crate) const CONTINUED: &str = "a replica follows a later term on the first timeline";
+pub(crate) const WITHOUT_LAGGING: &str = "the first primary has only one voter left";
 pub(crate) const REJOIN: &str = "a member rejoins";
 
 /// The holder's data directory does not exist any more.

@@ -51,6 +51,10 @@ pub(crate) struct Bounds {
     pub(crate) acks: u8,
     /// Mode `Preferred`: the voters follow the replicas that the operator finds fit, and every commit counts, whatever it has waited for.
     pub(crate) is_preferred: bool,
+    /// In that mode: a replica that the operator does not find fit still confirms commits, but its replay lags.
+    pub(crate) unfit_ones_lag: bool,
+    /// The primary may be asked to restart in place.
+    pub(crate) restarts: bool,
     /// The last term.
     pub(crate) terms: u8,
     /// Transactions.
@@ -71,6 +75,8 @@ impl Bounds {
         pods: 3,
         acks: 1,
         is_preferred: false,
+        unfit_ones_lag: false,
+        restarts: false,
         terms: 2,
         writes: 1,
         budget: Budget { crashes: 0, recopies: 0, wishes: 0, pauses: 0 },

@@ -1,9 +1,9 @@
 //! Beginnings that lie too deep to be searched for: lists of steps, each of which the model must allow.
 
 use super::{
-    agent::Deed::{Crash, Follow, Lead, Promote, Release, Seal, Start, Stop},
-    operator::Operation::{Claim, Settle, Suspect},
-    protocol::Action::{self, Member, Operator, Stream, Transact},
+    agent::Deed::{Crash, Follow, Lead, Promote, Release, Seal, ShutDown, Start, Stop},
+    operator::Operation::{Claim, EndRestart, Restart, Settle, Suspect},
+    protocol::Action::{self, Member, Operator, Pause, Stream, Transact},
 };
 
 const SUSPECT: Action = Operator(Suspect { alone: false });
@@ -71,3 +71,7 @@ pub(crate) const THE_SAME_POD_AGAIN: &[Action] = &[
     Member(0, Lead),
     Member(0, Promote),
 ];
+
+/// Pod 0 has stopped for a restart in place. An operator has decided that it goes on, and has not written that yet.
+pub(crate) const A_LATE_END_OF_A_RESTART: &[Action] =
+    &[Operator(Restart), Member(0, ShutDown), Pause(EndRestart { is_overdue: false })];

@@ -48,6 +48,10 @@ pub(crate) struct Reg {
     pub(crate) seal: u8,
     pub(crate) holder: Id,
     pub(crate) released: bool,
+    /// The holder is asked to restart in place.
+    pub(crate) restarts: bool,
+    /// Where the last record of the holder's clean stop begins.
+    pub(crate) shutdown: Option<u8>,
     /// The holder has proven its claim: its boot nonce stands there.
     pub(crate) taken_up: bool,
     pub(crate) timeline: Option<u8>,
@@ -113,6 +117,8 @@ pub(crate) struct Member {
     /// The promise not to follow a term below this one.
     pub(crate) sealed: u8,
     pub(crate) was_primary: bool,
+    /// It has stopped cleanly as a primary, and has not started since.
+    pub(crate) is_shut_down: bool,
     pub(crate) run: Run,
 }
 

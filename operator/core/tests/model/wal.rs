@@ -10,7 +10,8 @@ use pgherd_core::postgres::{
 
 /// No log grows longer.
 pub(crate) const LONGEST: usize = 10;
-/// The first record of a promotion has this number plus its term; transactions have lower ones, from 1.
+/// The first record of a promotion has this number plus its term; transactions have lower ones, from 1. The last record of a clean
+/// stop has the number itself.
 pub(crate) const PROMOTION: u8 = 8;
 
 /// The durable WAL of a data directory. One byte a record: the timeline above, the record's number below.
