@@ -228,6 +228,7 @@ fn of_defaults() -> Vec<Fault> {
         "70" "default-hibernated" "the cluster is hibernated, woken, and scaled to one instance and back" Default (defaults::hibernated_and_single);
         "70" "default-switchover" "a switchover is asked for" Default (membership::switchover) [GoalSeconds(3), PlannedChange];
         "70" "default-rollout" "instances restart for a change of the spec" Default (rollouts::alone) [PlannedChange];
+        "70" "default-restart-in-place" "the same, and the primary has unlogged rows" Default (rollouts::in_place) [PlannedChange];
         "70" "default-power-cut" "all instances lose their power" Default (power::cut);
         "70" "default-move" "the operators and the future primary are killed during a planned move to a standby" Default (standbys::operators_and_holder_killed);
         "70" "pair-node-cut" "the node of the primary of two instances is cut from everything" Pair (node_faults::node_cut) [GoalSeconds(10)];

@@ -9,6 +9,7 @@ use pgherd_e2e::{
     Result,
     cluster::{TIMEOUT, describe},
     control_plane, nodes, operators,
+    postgres::quick_psql,
     wait::{Polled, until},
 };
 use serde_json::json;
@@ -18,8 +19,19 @@ use crate::scene::{Scene, claim};
 /// Makes each change of the spec another one.
 static CHANGES: AtomicU32 = AtomicU32::new(1);
 
-/// Changes what only a restart brings, and waits until the first instance restarts.
+/// Begins a rollout that ends with a switchover. Rows in an unlogged table, as the rough workload has, would prevent that.
 async fn begin(scene: &Scene) -> Result<String> {
+    let empty =
+        "SELECT format('TRUNCATE %s', oid::regclass) FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'";
+    let primary = scene.primary()?;
+    for statement in quick_psql(scene.namespace(), &primary, "app", empty).await?.lines() {
+        quick_psql(scene.namespace(), &primary, "app", statement).await?;
+    }
+    change_spec(scene).await
+}
+
+/// Changes what only a restart brings, and waits until the first instance restarts.
+async fn change_spec(scene: &Scene) -> Result<String> {
     let change = CHANGES.fetch_add(1, Ordering::Relaxed).to_string();
     let env = json!([{"name": "CHANGE", "value": change}]);
     let uids = async || -> Result<Vec<(String, String)>> {
@@ -54,6 +66,20 @@ pub(crate) async fn alone(scene: &Scene) -> Result<()> {
     finish(scene).await?;
     let primary = scene.cluster.primary().await?;
     claim(primary != scene.primary()?, || format!("{primary} has restarted without a switchover"))
+}
+
+/// The primary has rows in an unlogged table, and keeps them.
+pub(crate) async fn in_place(scene: &Scene) -> Result<()> {
+    let primary = scene.primary()?;
+    let ask = async |statement: &str| quick_psql(scene.namespace(), &primary, "app", statement).await;
+    ask("DROP TABLE IF EXISTS cache; CREATE UNLOGGED TABLE cache AS SELECT generate_series(1, 100)").await?;
+    change_spec(scene).await?;
+    finish(scene).await?;
+    let now = scene.cluster.primary().await?;
+    claim(now == primary, || format!("{now} has taken over from {primary}"))?;
+    let rows = ask("SELECT count(*) FROM cache").await?;
+    ask("DROP TABLE cache").await?;
+    claim(rows == "100", || format!("the unlogged table has {rows} rows"))
 }
 
 /// Both operators die every few seconds until all is done.

@@ -58,6 +58,8 @@ fn checks() -> Vec<Part> {
         simulation("sim-quick", &[Quick, Release], 1, "test(/^a_cluster_heals_/)", "1", "10"),
         // In this seed and in the scripted cases, a replica has missed a restore or commits.
         simulation("sim-missed", &[Quick], 1, &format!("test(/^a_cluster_heals_/) | {scripted}"), "14", "1"),
+        // This seed once found a fault that none of the first ten shows.
+        simulation("sim-64", &[Quick], 1, "test(/^a_cluster_heals_/)", "64", "1"),
         // `make test` runs this beside the tests on Kubernetes.
         command("lint", &[Release], 8, "make lint").needs("test-packages"),
         command("suites", &[More, Release], 1, "make suites"),

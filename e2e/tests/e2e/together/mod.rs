@@ -42,6 +42,7 @@ mod plugin;
 mod pooler;
 mod replica_from_backup;
 mod replica_pooler;
+mod restart_in_place;
 mod restore_in_place;
 mod restore_on_create;
 mod retention;
