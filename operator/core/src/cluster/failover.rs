@@ -142,11 +142,10 @@ pub fn decide_step(input: &FailoverInput<'_>) -> Step {
     }
 }
 
-/// A sentence for each missing voter that has promised, and can't report because it has not replayed the WAL that it has.
+/// A sentence for each missing voter that can't report because it has not replayed the WAL that it has. Its status may be from before
+/// the seal, because one round can begin a failover and find it blocked.
 fn explain_replays(view: &ClusterView<'_>, missing: &[Voter]) -> String {
-    let is_replaying = |status: &&InstanceStatus| {
-        status.sealed_term == view.register.seal_term && status.postgres_up && status.replayed_lsn < status.received_lsn
-    };
+    let is_replaying = |status: &&InstanceStatus| status.postgres_up && status.replayed_lsn < status.received_lsn;
     let explain = |status: &InstanceStatus| {
         let obstacle = status.health.replay_obstacle.as_ref();
         let cause = obstacle.map(|it| format!(" (it stands still: {})", it.cause.trim_end_matches('.')));

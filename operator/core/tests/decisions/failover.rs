@@ -539,8 +539,7 @@ fn an_election_that_waits_for_the_replay_of_a_voter_says_so() {
         scene.register = register_sealed(&scene.register);
         scene.lose(0);
         let (received_lsn, replayed_lsn) = (Lsn(900), Lsn(replayed));
-        let sealed = InstanceStatus { sealed_term: Term(3), received_lsn, replayed_lsn, ..status(2) };
-        scene.pods.insert("c-2".into(), reachable(sealed));
+        scene.pods.insert("c-2".into(), reachable(InstanceStatus { received_lsn, replayed_lsn, ..status(2) }));
         match scene.step(Some(&[seal(1, 900)])) {
             Step::Blocked { obstacle: Obstacle::QuorumMissing, why, .. } => why,
             step => panic!("{step:?}"),
