@@ -22,15 +22,13 @@ use pgherd_core::{
             register_with_voters,
         },
     },
-    postgres::{
-        lsn::Lsn,
-        timeline::{TimelineHistory, TimelineId},
-    },
+    postgres::timeline::{TimelineHistory, TimelineId},
 };
 
 use super::{
     pods::{Pod, Pods, view},
     state::{Answer, COPIES, Id, PODS, Reg, Set, TERMS, pod_of},
+    wal::{RECORD_BYTES, lsn_at},
 };
 
 /// One question, complete: equal questions have equal answers.
@@ -185,7 +183,7 @@ fn step(register: &Register, pods: &Pods, seals: Option<&[SealReport]>, mode: Mo
 }
 
 fn report(answer: &Answer, sealed_term: Term) -> SealReport {
-    let position = Lsn(u64::from(answer.wal.len()));
+    let position = lsn_at(answer.wal.len());
     SealReport {
         member: member(answer.id),
         pod: pod_name(pod_of(answer.id)),
@@ -253,7 +251,7 @@ fn from(reg: Reg) -> Register {
         seal_term: Term(u64::from(reg.seal)),
         holder: Some(holder),
         released: reg.released,
-        shutdown_lsn: reg.shutdown.map(|at| Lsn(u64::from(at))),
+        shutdown_lsn: reg.shutdown.map(lsn_at),
         timeline: reg.timeline.map(|timeline| TimelineId(u32::from(timeline))),
         system_id: Some("7".to_owned()),
         quorum: set(reg.quorum),
@@ -295,7 +293,7 @@ fn into(register: &Register) -> Reg {
         holder: id_of(holder),
         released: register.released,
         restarts: register.awaits_restart(),
-        shutdown: register.shutdown_lsn.map(|lsn| small(lsn.0)),
+        shutdown: register.shutdown_lsn.map(|lsn| small(lsn.0 / RECORD_BYTES)),
         taken_up: register.holder.as_ref().is_some_and(|holder| !holder.boot_nonce.is_empty()),
         timeline: register.timeline.map(|timeline| small(u64::from(timeline.0))),
         quorum: set(&register.quorum),

@@ -14,6 +14,14 @@ pub(crate) const LONGEST: usize = 10;
 /// stop has the number itself.
 pub(crate) const PROMOTION: u8 = 8;
 
+/// A record is longer than the header of a segment, which an election knows to hold no commit.
+pub(crate) const RECORD_BYTES: u64 = 64;
+
+/// The LSN after so many records.
+pub(crate) fn lsn_at(records: u8) -> Lsn {
+    Lsn(u64::from(records) * RECORD_BYTES)
+}
+
 /// The durable WAL of a data directory. One byte a record: the timeline above, the record's number below.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Wal {
@@ -74,12 +82,10 @@ impl Wal {
     /// The history as PostgreSQL knows it: numbers and switch points, not contents.
     pub(crate) fn history(&self) -> TimelineHistory {
         let mut history = TimelineHistory::root(TimelineId(1));
-        for (at, record) in self.as_slice().iter().enumerate() {
+        for (at, record) in (0..).zip(self.as_slice()) {
             let timeline = TimelineId(u32::from(record >> 4));
             if timeline != history.timeline {
-                history
-                    .ancestors
-                    .push(HistoryEntry { timeline: history.timeline, switch_lsn: Lsn(u64::try_from(at).unwrap_or(0)) });
+                history.ancestors.push(HistoryEntry { timeline: history.timeline, switch_lsn: lsn_at(at) });
                 history.timeline = timeline;
             }
         }
@@ -94,12 +100,12 @@ impl Wal {
             return mine.ancestors != theirs.ancestors;
         }
         let shared = theirs.ancestors.iter().take_while(|entry| entry.timeline < mine.timeline);
-        !theirs.contains(mine.timeline, Lsn(u64::from(self.length))) || !shared.eq(mine.ancestors.iter())
+        !theirs.contains(mine.timeline, lsn_at(self.length)) || !shared.eq(mine.ancestors.iter())
     }
 
     /// True when a receiver may go on where this WAL ends: what a WAL sender asks of a start point.
     pub(crate) fn continues_in(&self, theirs: &Self) -> bool {
-        self.length < theirs.length && theirs.history().contains(self.history().timeline, Lsn(u64::from(self.length)))
+        self.length < theirs.length && theirs.history().contains(self.history().timeline, lsn_at(self.length))
     }
 }
 
