@@ -3,7 +3,7 @@
 #[path = "rollout_tests/unreplicated.rs"]
 mod unreplicated;
 
-use pgherd_core::agent_api::Lockout;
+use pgherd_core::agent_api::{Lockout, UnloggedReport};
 use pgherd_crds::{PostgresClusterStatus, Reason};
 
 use super::*;
@@ -100,6 +100,8 @@ impl Cluster {
             (seen.revision, seen.uid) = (revision, format!("{}x", seen.uid));
             if let Some(status) = &mut seen.answer {
                 status.pod_uid.clone_from(&seen.uid);
+                // A new pod has the present agent.
+                status.health.unlogged.get_or_insert(UnloggedReport::NOTHING);
             }
             self.restarted.push(pod.clone());
         }
