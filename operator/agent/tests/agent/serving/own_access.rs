@@ -87,16 +87,17 @@ async fn a_full_server_is_reported_and_loses_a_client_only_if_the_agent_has_no_s
 async fn failed_housekeeping_is_reported_until_it_succeeds() {
     let (cluster, mut all) = start_cluster(1).await;
     let admin = session(&all[0], "orders").await;
-    admin.execute("DROP DATABASE app WITH (FORCE)").await.unwrap();
     admin.execute("ALTER DATABASE template1 RENAME TO away").await.unwrap();
+    let name_in_secret = all[0].agent.layout.app.join("dbname");
     all.remove(0).lose_power().await;
+    std::fs::write(name_in_secret, "new_app").unwrap();
     let primary = cluster.start("c-0", "uid-0");
     let failure = |status: &InstanceStatus| read_health(status, "housekeepingError");
     let said = failure(&wait_for(&primary, "warning", |status| failure(status).is_some()).await).unwrap();
     assert!(said.contains("CREATE DATABASE") && said.contains("template1"), "{said}");
     session(&primary, "orders").await.execute("ALTER DATABASE away RENAME TO template1").await.unwrap();
     wait_for(&primary, "quiet", |status| failure(status).is_none()).await;
-    Session::connect_own(&primary.agent.layout, "app", TIMEOUT).await.unwrap();
+    Session::connect_own(&primary.agent.layout, "new_app", TIMEOUT).await.unwrap();
     primary.terminate().await;
 }
 
