@@ -11,7 +11,7 @@ use pgherd_core::postgres::{lsn::Lsn, segment::Segment, timeline::TimelineId};
 use super::{
     VolumeError,
     folders::list_names,
-    wal_dir::{is_segment_name, observe_segment_bytes_in, parse_segment_name},
+    wal_dir::{is_segment_name, parse_segment_name},
 };
 
 const SMALLEST_SEGMENT_BYTES: u64 = 1 << 20;
@@ -35,21 +35,30 @@ pub fn observe_newest_wal(pgdata: &Path) -> Option<NewestWal> {
 /// The same for a folder of WAL.
 #[must_use]
 pub fn observe_newest_wal_in(folder: &Path) -> Option<NewestWal> {
-    observe_newest_of_size(folder, observe_segment_bytes_in(folder)?)
+    read_newest_wal(folder).ok()?
+}
+
+/// None only if no segment has been written in this folder.
+pub fn read_newest_wal(folder: &Path) -> Result<Option<NewestWal>, VolumeError> {
+    let mut segment_bytes = 0;
+    for path in list_names(folder)?.iter().filter(|name| is_segment_name(name)).map(|name| folder.join(name)) {
+        segment_bytes = segment_bytes.max(fs::metadata(&path).map_err(VolumeError::file("read", &path))?.len());
+    }
+    if segment_bytes == 0 { Ok(None) } else { read_newest_of_size(folder, segment_bytes) }
 }
 
 /// The same if the size of a segment is known. The files don't tell it if all of them are truncated.
-#[must_use]
-pub fn observe_newest_of_size(folder: &Path, segment_bytes: u64) -> Option<NewestWal> {
-    for name in list_names(folder).ok()?.iter().rev() {
+pub fn read_newest_of_size(folder: &Path, segment_bytes: u64) -> Result<Option<NewestWal>, VolumeError> {
+    for name in list_names(folder)?.iter().rev() {
         let Some((timeline, number)) = parse_segment_name(name, segment_bytes) else { continue };
-        let (bytes, start) = (fs::read(folder.join(name)).ok()?, number.checked_mul(segment_bytes)?);
-        if let Some(end) = find_end(&bytes, start) {
-            let system_id = read_number(&bytes, SYSTEM_ID_AT)?.to_string();
-            return Some(NewestWal { system_id, timeline, end, segment_bytes });
+        let path = folder.join(name);
+        let bytes = fs::read(&path).map_err(VolumeError::file("read", &path))?;
+        let end = number.checked_mul(segment_bytes).and_then(|start| find_end(&bytes, start));
+        if let Some((end, system_id)) = end.zip(read_number(&bytes, SYSTEM_ID_AT)) {
+            return Ok(Some(NewestWal { system_id: system_id.to_string(), timeline, end, segment_bytes }));
         }
     }
-    None
+    Ok(None)
 }
 
 /// Whether a segment in this folder is truncated. PostgreSQL gives a file the name of a segment only once it has its full size.
@@ -77,4 +86,22 @@ fn find_end(segment: &[u8], start: u64) -> Option<Lsn> {
 
 fn read_number(bytes: &[u8], offset: usize) -> Option<u64> {
     Some(u64::from_ne_bytes(*bytes.get(offset..)?.first_chunk()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_segment_that_cannot_be_read_is_an_error_and_a_folder_without_segments_is_not() {
+        let folder = tempfile::tempdir().unwrap();
+        for empty in [folder.path(), &folder.path().join("missing")] {
+            assert_eq!(read_newest_wal(empty).unwrap(), None);
+        }
+        fs::write(folder.path().join("000000010000000000000001"), vec![0; 1 << 20]).unwrap();
+        assert_eq!(read_newest_wal(folder.path()).unwrap(), None);
+        // Even root can't read a directory as a file.
+        fs::create_dir(folder.path().join("000000010000000000000002")).unwrap();
+        assert!(read_newest_wal(folder.path()).is_err());
+    }
 }

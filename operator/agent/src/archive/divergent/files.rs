@@ -26,7 +26,7 @@ use crate::{
         local_state::sync_folder,
         observe_room,
         wal_dir::{observe_history, observe_segment_bytes_in},
-        wal_scan::{has_truncated_segment, observe_newest_of_size},
+        wal_scan::{has_truncated_segment, read_newest_of_size},
     },
 };
 
@@ -48,7 +48,7 @@ impl TailStorage for TailFiles {
             (observe_control(&Binaries::observe().ok()?, directory).await.ok(), directory.join("pg_wal"));
         let segment_bytes =
             control.as_ref().map(|it| it.segment_bytes).or_else(|| observe_segment_bytes_in(&pg_wal))?;
-        let wal = file_work::run(move || observe_newest_of_size(&pg_wal, segment_bytes)).await.ok()?;
+        let wal = file_work::run(move || read_newest_of_size(&pg_wal, segment_bytes).ok()?).await.ok()?;
         let (readable, known) =
             (wal.map(|wal| (wal.end, wal.timeline)), control.as_ref().map(|it| (it.lsn, it.timeline)));
         // The scan leaves out the zeros at the end of the last record, and the rest of a segment that was ended early.

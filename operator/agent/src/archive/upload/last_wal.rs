@@ -28,7 +28,7 @@ use crate::{
         local_state::LocalState,
         removal::{Proof, SpareSegment, remove, remove_segments},
         wal_dir::observe_history,
-        wal_scan::{observe_newest_wal, observe_newest_wal_in},
+        wal_scan::read_newest_wal,
     },
 };
 
@@ -53,12 +53,12 @@ pub fn keep(agent: &Agent, register: &Register, directory: &Path, fate: Fate) ->
     if agent.config().store.is_none() || !LocalState::read(directory)?.is_some_and(has_led) {
         return Ok(());
     }
+    let pg_wal = directory.join("pg_wal");
     // A later primary may take the number of a timeline that the register has never seen, and no client has written to such a timeline.
-    let Some(newest) = observe_newest_wal(directory).filter(|newest| is_timeline_taken(register, newest.timeline))
-    else {
+    let Some(newest) = read_newest_wal(&pg_wal)?.filter(|newest| is_timeline_taken(register, newest.timeline)) else {
         return Ok(());
     };
-    let (pg_wal, bytes) = (directory.join("pg_wal"), newest.segment_bytes);
+    let bytes = newest.segment_bytes;
     let history = observe_history(directory, newest.timeline);
     let open = (fate == Fate::GivenUp).then(|| Segment::at(newest.timeline, Lsn(newest.end.0 - 1), bytes).to_string());
     let in_pg_wal = retained_wal::observe_ready(&pg_wal)?.chain(open).map(|name| (pg_wal.join(&name), name));
@@ -114,7 +114,7 @@ async fn upload(agent: &Agent, folder: &Path) -> Result<(), Refusal> {
     let (config, names) = (agent.config(), last_wal::list_segments(folder).map_err(failed)?);
     if let Some(store) = config.store.clone().filter(|_| !names.is_empty()) {
         let unreadable = || Refusal::lasting(format!("the WAL in {} can't be read", name_of(folder)));
-        let newest = observe_newest_wal_in(folder).ok_or_else(unreadable)?;
+        let newest = read_newest_wal(folder).map_err(failed)?.ok_or_else(unreadable)?;
         // After a major upgrade, that is not the archive of the present data.
         let location = ClusterLocation { store, cluster: config.cluster.clone(), system_id: newest.system_id.clone() };
         let store = ObjectStore::connect(&location.store).await.map_err(|error| Refusal::of(&error))?;
