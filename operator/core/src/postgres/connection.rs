@@ -29,10 +29,8 @@ pub struct Connection<'a> {
     pub host: &'a str,
     /// The Service that leads to replicas.
     pub replica_host: &'a str,
-    /// The port of `host`.
+    /// The port of both.
     pub port: u16,
-    /// The port of `replica_host`.
-    pub replica_port: u16,
     /// The certificate of the CA that signed the server's: PEM.
     pub ca: &'a str,
 }
@@ -40,9 +38,9 @@ pub struct Connection<'a> {
 /// Every key of the Secret.
 #[must_use]
 pub fn render_connection(connection: &Connection<'_>) -> ConnectionKeys {
-    let Connection { user, password, database, host, replica_host, port, replica_port, ca } = *connection;
+    let Connection { user, password, database, host, replica_host, port, ca } = *connection;
     let (user_part, password_part, database_part) = (encode(user), encode(password), encode(database));
-    let (primary, replicas) = (&format!("{host}:{port}"), &format!("{replica_host}:{replica_port}"));
+    let (primary, replicas) = (&format!("{host}:{port}"), &format!("{replica_host}:{port}"));
     let uri_to = |scheme: &str, address: &str, database: &str, query: &str| {
         format!("{scheme}://{user_part}:{password_part}@{address}/{database}?{query}")
     };
@@ -142,8 +140,7 @@ mod tests {
 
     fn render(user: &str, password: &str, database: &str) -> ConnectionKeys {
         let (host, replica_host) = ("shop-rw.web.svc", "shop-ro.web.svc");
-        let (port, replica_port) = (5432, 5432);
-        render_connection(&Connection { user, password, database, host, replica_host, port, replica_port, ca: "PEM" })
+        render_connection(&Connection { user, password, database, host, replica_host, port: 5432, ca: "PEM" })
     }
 
     #[test]
@@ -160,20 +157,6 @@ mod tests {
             keys["npgsql"],
             "Host=shop-rw.web.svc;Port=5432;Database=app;Username=app;Password=abc123;SSL Mode=Require;\
              Trust Server Certificate=true;Tcp Keepalive=true"
-        );
-    }
-
-    #[test]
-    fn the_keys_for_readers_have_a_port_of_their_own() {
-        let (user, password, database, host, replica_host, ca) = ("app", "x", "app", "writer", "reader", "PEM");
-        let connection =
-            Connection { user, password, database, host, replica_host, port: 6432, replica_port: 5432, ca };
-        let keys = render_connection(&connection);
-        let with = |text| Vec::from_iter(keys.keys().filter(|key| keys[*key].contains(text)));
-        assert_eq!(with("reader:5432"), ["jdbc-uri-ro", "uri-ro"]);
-        assert_eq!(
-            with("6432"),
-            ["asyncpg-uri", "jdbc-uri", "libpq-uri", "node-uri", "npgsql", "pgpass", "port", "uri"]
         );
     }
 

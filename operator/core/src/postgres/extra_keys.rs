@@ -31,16 +31,7 @@ pub enum ExtraKeyError {
 /// # Errors
 /// What is wrong with it.
 pub fn check_extra_key(name: &str, template: &str) -> Result<(), ExtraKeyError> {
-    let any = Connection {
-        user: "",
-        password: "",
-        database: "",
-        host: "",
-        replica_host: "",
-        port: 0,
-        replica_port: 0,
-        ca: "",
-    };
+    let any = Connection { user: "", password: "", database: "", host: "", replica_host: "", port: 0, ca: "" };
     let mut keys = render_connection(&any);
     keys.insert(DIRECT_URI.to_owned(), String::new());
     render_extra_key(name, template, &keys).map(drop)
@@ -91,16 +82,7 @@ mod tests {
     #[test]
     fn placeholders_are_replaced_once_and_other_braces_stay() {
         let (user, password, database, host) = ("app", "p@ss/{host}", "app", "shop-rw");
-        let keys = render_connection(&Connection {
-            user,
-            password,
-            database,
-            host,
-            replica_host: "",
-            port: 1,
-            replica_port: 1,
-            ca: "",
-        });
+        let keys = render_connection(&Connection { user, password, database, host, replica_host: "", port: 1, ca: "" });
         for (template, expected) in [
             ("{password}", "p@ss/{host}"),
             ("ecto://{username}:{password-escaped}@{host}", "ecto://app:p%40ss%2F%7Bhost%7D@shop-rw"),

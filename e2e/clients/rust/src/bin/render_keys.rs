@@ -12,7 +12,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         return Err("usage: render_keys FOLDER USER PASSWORD DATABASE HOST PORT CA-FILE".into());
     };
     let (port, ca) = (port.parse()?, fs::read_to_string(ca)?);
-    let asked = connection::Connection { user, password, database, host, replica_host: host, port, replica_port: port, ca: &ca };
+    let asked = connection::Connection { user, password, database, host, replica_host: host, port, ca: &ca };
     for (key, value) in connection::render_connection(&asked) {
         fs::write(PathBuf::from(folder).join(key), value)?;
     }
