@@ -7,6 +7,7 @@ mod busy;
 mod consumer;
 mod crash_start;
 mod figures;
+mod floor;
 mod hosted;
 mod idle;
 mod manifest;
@@ -86,6 +87,7 @@ async fn main() -> Result<()> {
         wrong.extend(missed.into_iter().filter(|_| mode != "Off"));
     }
     let parts = [
+        (floor::NAME, floor::measure(cli.runs).boxed_local()),
         (switchovers::LOADED, switchovers::measure_loaded(&client, cli.runs).boxed_local()),
         (switchovers::POOLED, switchovers::measure_pooled(&client, cli.runs).boxed_local()),
         (pooled_loss::NAME, pooled_loss::measure(&client, cli.runs).boxed_local()),
