@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # site.sh : builds the manual into a site with navigation and search, in target/site. A broken link or anchor fails the build.
-# The navigation is the table of the README's section "Manual". SITE_PATH names the path under which the site is served, such as /pgherd.
+# The navigation is the index in docs/README.md. SITE_PATH names the path under which the site is served, such as /pgherd.
 set -euo pipefail
 shopt -s inherit_errexit
 . "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -18,14 +18,11 @@ list_links() {
     sed '\|://|d' | sort -u
 }
 
-# Prints the pages in mdBook's form. Each row of the README's table becomes a part.
+# Prints the pages in mdBook's form. Each section of the index becomes a part.
 render_navigation() {
-  local part pages
   echo "[Overview](README.md)"
-  sed -n '/^## Manual$/,$ { /^|.*](/p }' README.md | while IFS='|' read -r _ part pages _; do
-    printf '\n#%s\n\n' "$part"
-    grep -oE '\[[^]]+\]\([^)]+\)' <<<"$pages" | sed 's/^/- /'
-  done
+  echo "[The manual](docs/README.md)"
+  sed -n '/^## /,$ { s/^## \(.*\)/\n# \1\n/p; s/^- \(\[[^]]*\]\)(\([^)]*\)).*/- \1(docs\/\2)/p }' docs/README.md | sed 's|docs/\.\./||'
 }
 
 # render_files PATH : prints a page that shows this file, or each file of this folder.
@@ -74,5 +71,5 @@ printf -- '- [Files that the pages link to]()\n%s\n' "$(sort -u "$BOOK/files")" 
 MDBOOK_LOG=warn MDBOOK_OUTPUT__HTML__SITE_URL=${SITE_PATH:-}/ mdbook build "$BOOK" --dest-dir "$SITE"
 # The page for unknown addresses is left out, because its links begin with SITE_PATH.
 lychee --offline --include-fragments --no-progress --root-dir "$SITE" --exclude-path '/404\.html$' "$SITE/**/*.html" ||
-  die "the site has broken links. If a linked page exists, add it to the table in the README"
+  die "the site has broken links. If a linked page exists, add it to docs/README.md"
 log "the site is built: $SITE/index.html"

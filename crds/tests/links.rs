@@ -132,11 +132,12 @@ fn every_link_leads_to_a_file_and_a_heading_that_exist() {
 }
 
 #[test]
-fn the_readme_links_to_every_page_of_the_manual() {
+fn the_index_links_to_every_page_of_the_manual() {
     let tree = Tree::read(Path::new(".."));
-    let links = &tree.pages[&tree.root.join("README.md")].links;
-    let linked: Vec<PathBuf> = links.iter().map(|link| tree.root.join(link.split('#').next().unwrap())).collect();
-    let manual = tree.pages.keys().filter(|path| path.starts_with(tree.root.join("docs")));
+    let (docs, index) = (tree.root.join("docs"), tree.root.join("docs/README.md"));
+    let links = &tree.pages[&index].links;
+    let linked: Vec<PathBuf> = links.iter().map(|link| docs.join(link.split('#').next().unwrap())).collect();
+    let manual = tree.pages.keys().filter(|path| path.starts_with(&docs) && **path != index);
     assert_eq!(manual.filter(|path| !linked.contains(path)).collect::<Vec<_>>(), Vec::<&PathBuf>::new());
 }
 
