@@ -244,8 +244,8 @@ spec:
                 type: object
               secret:
                 description: |-
-                  Where the role's connection Secrets lead, and which further keys they have. With this field they also get the key
-                  `direct-uri`, which never leads through a pooler.
+                  Where the role's connection Secrets lead, and which further keys they have. With this field, or with a relay, they also get the key
+                  `direct-uri`, which leads through neither a pooler nor the relay.
                 nullable: true
                 properties:
                   extraKeys:
@@ -259,8 +259,9 @@ spec:
                     type: object
                   via:
                     description: |-
-                      Where the keys of a connection Secret lead. `Primary`: to the instances. `Pooler`: to `spec.pooler`, and the keys for readers to
-                      `spec.replicaPooler`, as soon as that pooler is ready. Default: `Primary`.
+                      Where the keys of a connection Secret lead. `Primary`: directly to the instances. `Pooler`: to `spec.pooler`, and the keys for readers to
+                      `spec.replicaPooler`, as soon as that pooler is ready. Default: to the instances. With `spec.relay`, the keys for writers lead
+                      through the relay, except with `Primary`.
                     enum:
                     - Primary
                     - Pooler

@@ -19,6 +19,7 @@ spec:
   - maxSkew: 1                  # one instance on each node, if there are at least three nodes
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: DoNotSchedule
+  relay: {}                     # no client keeps waiting for a primary whose node is lost
   networkPolicy:
     clients:
     - podSelector: {}           # only the pods of this namespace may connect

@@ -7,6 +7,8 @@ pub const MAX_CLUSTER_LENGTH: usize = 40;
 pub mod keys {
     /// Label: the cluster that an object belongs to.
     pub const CLUSTER: &str = "pgherd.dev/cluster";
+    /// Label on the pods of a relay: its cluster. They lack [`CLUSTER`], because anti-affinity by that label would then exclude every node.
+    pub const RELAY_OF: &str = "pgherd.dev/relay-of";
     /// Label on pods: `primary` or `replica`, set by the operator alone.
     pub const ROLE: &str = "pgherd.dev/role";
     /// Label on Services: the cluster that their clients are led to, since its databases have moved there.
@@ -117,6 +119,10 @@ derived! {
     pooler => "-pooler";
     /// The Deployment of the replicas' poolers, and all that belongs to it.
     replica_pooler => "-pooler-ro";
+    /// The relay's DaemonSet, its Service that leads to the primary, and all that belongs to it.
+    relay => "-relay";
+    /// The relay's Service that leads to the poolers.
+    pooler_relay => "-pooler-relay";
     /// ConfigMap with `instance.json`.
     config_map => "-config";
     /// Secret with the application's credentials.

@@ -90,6 +90,9 @@ pub enum Command {
     /// Reports the version of PgBouncer in a pooler's image.
     #[command(hide = true)]
     PoolerVersion,
+    /// Forwards the connections of a node's clients to the endpoints of these two Services.
+    #[command(hide = true)]
+    Relay { primary: String, pooler: String },
     /// A container of the next major version, beside an instance that is to be upgraded.
     #[command(hide = true)]
     UpgradeHelper,
@@ -179,6 +182,7 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::ExtensionCheck => Ok(pgherd_agent::postgres::extensions::check::run()?),
         Command::Pooler => Ok(pgherd_agent::features::pooler::run()),
         Command::PoolerVersion => Ok(pgherd_agent::features::pooler::version::run()),
+        Command::Relay { primary, pooler } => Ok(pgherd_agent::features::relay::run(&primary, &pooler)),
         Command::CompareMigration { schemas } => Ok(pgherd_agent::features::migration::compare::run(schemas)?),
         Command::LoadDatabase { name } => pgherd_agent::features::database_load::run(&Layout::pod(), name.as_deref()),
         Command::UpgradeHelper => Ok(pgherd_agent::features::upgrade::helper::serve()?),

@@ -25,10 +25,14 @@ and claims that it replaces: what belongs to a cluster goes with it, by owner re
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]
-# PgBouncer, for clusters with a pooler; it goes when none is wanted any more.
+# PgBouncer and the relay, for clusters that have them; each goes when it is not wanted any more.
 - apiGroups: [apps]
-  resources: [deployments]
+  resources: [deployments, daemonsets]
   verbs: [get, list, watch, create, patch, delete]
+# The operator only grants this to the relays, which follow the endpoints of their cluster's Services.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices]
+  verbs: [list, watch]
 - apiGroups: [""]
   resources: [services, configmaps, serviceaccounts]
   verbs: [get, list, watch, create, patch{{ $owners }}]

@@ -15,6 +15,7 @@ mod pods;
 mod pooler;
 mod postgresql;
 mod primary;
+mod relay;
 mod scripts;
 mod services;
 mod standby;
@@ -58,6 +59,7 @@ pub use self::{
         Postgresql, Tls, TlsMode,
     },
     primary::{NodeFailures, PreferenceStatus, PrimaryPreference},
+    relay::Relay,
     scripts::{Script, ScriptRun, ScriptStatus},
     services::{ServiceTemplate, ServiceType, Services, TrafficPolicy},
     standby::{Promote, Standby, StandbyStatus},
@@ -123,6 +125,10 @@ use super::{role::ClusterRole, shared::LocalReference};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.synchronous) || self.synchronous.mode == 'Off' || self.instances == 0 || (has(self.synchronous.replicas) ? self.synchronous.replicas : 1) < self.instances")
     .message("synchronous.replicas must be less than instances: the primary is not one of its own replicas. For one instance, remove synchronous or set its mode to \"Off\""))]
+#[x_kube(validation = Rule::new("!has(self.relay) || !has(self.postgresql) || !has(self.postgresql.pgHba) || self.postgresql.pgHba.all(rule, rule.address == 'all')")
+    .message("relay cannot be combined with an address in postgresql.pgHba, because PostgreSQL sees only the relay's address: write address: all, and name the clients in networkPolicy.clients"))]
+#[x_kube(validation = Rule::new("!has(self.relay) || !has(self.outsideReplica) || !has(self.outsideReplica.address)")
+    .message("relay cannot be combined with outsideReplica.address, because PostgreSQL sees only the relay's address: remove the address, and name it in networkPolicy.clients"))]
 #[x_kube(validation = Rule::new("!has(self.restore) || has(self.backup)")
     .message("restore needs backup.objectStore, which the cluster is restored from"))]
 #[x_kube(validation = Rule::new("!has(oldSelf.walStorage) || has(self.walStorage)")
@@ -202,6 +208,10 @@ pub struct PostgresClusterSpec {
     /// PgBouncer between readers and the replicas, behind the Service `<cluster>-pooler-ro`. Default: none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica_pooler: Option<Pooler>,
+    /// A TCP proxy on each node, behind the Service `<cluster>-relay`. After a failover it closes the connections to the former primary,
+    /// so that a client without timeouts does not wait for a lost node. Default: none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relay: Option<Relay>,
     /// Makes each instance serve PostgreSQL's metrics on port 9187. Default: off. The operator always serves its own
     /// metrics.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -41,8 +41,8 @@ pub struct RoleDefinition {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub valid_until: Option<String>,
-    /// Where the role's connection Secrets lead, and which further keys they have. With this field they also get the key
-    /// `direct-uri`, which never leads through a pooler.
+    /// Where the role's connection Secrets lead, and which further keys they have. With this field, or with a relay, they also get the key
+    /// `direct-uri`, which leads through neither a pooler nor the relay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<RoleSecret>,
 }
@@ -61,12 +61,12 @@ pub struct RoleSecret {
     pub extra_keys: Option<BTreeMap<String, String>>,
 }
 
-/// Where the keys of a connection Secret lead. `Primary`: to the instances. `Pooler`: to `spec.pooler`, and the keys for readers to
-/// `spec.replicaPooler`, as soon as that pooler is ready. Default: `Primary`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+/// Where the keys of a connection Secret lead. `Primary`: directly to the instances. `Pooler`: to `spec.pooler`, and the keys for readers to
+/// `spec.replicaPooler`, as soon as that pooler is ready. Default: to the instances. With `spec.relay`, the keys for writers lead
+/// through the relay, except with `Primary`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum SecretRoute {
     /// To the Services of the instances.
-    #[default]
     Primary,
     /// To the Services of the poolers.
     Pooler,

@@ -206,6 +206,7 @@ fn elsewhere() -> Vec<Part> {
         command("scale", &[Release], 1, "make scale-check").needs("test-packages"),
         command("health-checks", &[Release], 2, "make health-checks"),
         command("clients", &[Release], 12, "make e2e-clients").needs("test-cluster").on(Shared),
+        command("lost-node", &[Release], 12, "make e2e-lost-node").needs("test-cluster load-pooler").with(EMBEDDED).on(Own),
         command("debezium", &[Release], 10, "make e2e-debezium").needs("test-cluster").with(EMBEDDED).on(Shared),
         command("dashboard", &[Release], 6, "make e2e-dashboard").needs("test-cluster load-pooler").on(Shared),
         command("publish", &[Release], 8, "make e2e-publish").needs("test-cluster release").with(EMBEDDED).on(Own),

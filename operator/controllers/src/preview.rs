@@ -32,6 +32,7 @@ use crate::{
             BuildInput, Live, Resources, build_resources,
             config_map::INSTANCE_JSON,
             pooler::PoolerResources,
+            relay::RelayResources,
             secrets::{AppRole, build_app_secret, build_ca_secret, build_tls_secret},
         },
         execute::route::build_role_patch,
@@ -141,18 +142,29 @@ fn add_cluster(
         ..Live::default()
     };
     // Without `..`: a kind that is built and not shown must not compile.
-    let Resources { account, role, role_binding, config_map, services, budgets, network_policy, poolers, stateful_set } =
-        build_resources(&BuildInput {
-            cluster,
-            replicas: cluster.instances,
-            protect_primary: cluster.instances > 1,
-            restarted_at: None,
-            pgherd_image: &settings.image,
-            pooler_image: &settings.pooler_image,
-            operator_namespace: &settings.pod_namespace,
-            live_pod: live_set.and_then(|set| set.spec.as_ref()?.template.spec.as_ref()),
-            live,
-        })?;
+    let Resources {
+        account,
+        role,
+        role_binding,
+        config_map,
+        services,
+        budgets,
+        network_policy,
+        relay_policy,
+        poolers,
+        relay,
+        stateful_set,
+    } = build_resources(&BuildInput {
+        cluster,
+        replicas: cluster.instances,
+        protect_primary: cluster.instances > 1,
+        restarted_at: None,
+        pgherd_image: &settings.image,
+        pooler_image: &settings.pooler_image,
+        operator_namespace: &settings.pod_namespace,
+        live_pod: live_set.and_then(|set| set.spec.as_ref()?.template.spec.as_ref()),
+        live,
+    })?;
     let (no_data, app) = (Default::default(), AppRole::new("placeholder".to_owned()));
     let secrets = [
         build_ca_secret(cluster, &no_data),
@@ -163,7 +175,7 @@ fn add_cluster(
     objects.extend(secrets.iter().map(|secret| json!(secret)));
     objects.extend([json!(lease), json!(account), json!(role), json!(role_binding), json!(config_map)]);
     objects.extend(services.iter().map(|service| json!(service)).chain(budgets.iter().map(|budget| json!(budget))));
-    objects.extend(network_policy.map(|policy| json!(policy)));
+    objects.extend(network_policy.iter().chain(&relay_policy).map(|policy| json!(policy)));
     objects.extend(cluster.monitoring.iter().filter(|it| it.pod_monitor).map(|_| json!(build_pod_monitor(cluster))));
     objects.push(json!(stateful_set));
     add_instance(objects, &stateful_set, &names::pod(&cluster.name, 0));
@@ -180,7 +192,16 @@ fn add_cluster(
         let (owner, name) = (json!(deployment), format!("{}-check", deployment.name_any()));
         objects.extend(deployment.spec.map(|spec| build_pod(&spec.template, &name, &owner)));
     }
+    objects.extend(relay.into_iter().flat_map(list_relay_objects));
     Ok(())
+}
+
+fn list_relay_objects(relay: RelayResources) -> Vec<Value> {
+    let RelayResources { daemon_set, account, role, role_binding, services } = relay;
+    let (owner, name) = (json!(daemon_set), format!("{}-check", daemon_set.name_any()));
+    let pod = daemon_set.spec.map(|spec| build_pod(&spec.template, &name, &owner));
+    let single = [json!(account), json!(role), json!(role_binding), owner];
+    single.into_iter().chain(services.iter().map(|service| json!(service))).chain(pod).collect()
 }
 
 /// The claims and the pod that the StatefulSet's controller makes for one instance.

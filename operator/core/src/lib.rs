@@ -12,6 +12,7 @@ pub mod moving;
 pub mod pooling;
 pub mod postgres;
 pub mod quantity;
+pub mod relay;
 pub mod stored_time;
 pub mod text_file;
 pub mod watchdog;

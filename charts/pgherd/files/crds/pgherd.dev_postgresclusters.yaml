@@ -2579,6 +2579,79 @@ spec:
                 description: The priority class of the instances, and of all Jobs except test restores.
                 nullable: true
                 type: string
+              relay:
+                description: |-
+                  A TCP proxy on each node, behind the Service `<cluster>-relay`. After a failover it closes the connections to the former primary,
+                  so that a client without timeouts does not wait for a lost node. Default: none.
+                nullable: true
+                properties:
+                  nodeSelector:
+                    additionalProperties:
+                      type: string
+                    description: 'The labels of the nodes that get a relay. A client on another node can''t connect through it. Default: all Linux nodes.'
+                    nullable: true
+                    type: object
+                  resources:
+                    description: 'CPU and memory of each pod. Default: requests of 25m and 16Mi.'
+                    nullable: true
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        type: array
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                        x-kubernetes-validations:
+                        - message: cpu must be a quantity such as 500m or 2
+                          rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                        - message: memory must be a quantity such as 512Mi or 2Gi
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
+                        - message: 'memory must have a unit such as Mi: m means thousandths of a byte'
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || !self[''memory''].matches(''^[1-9][0-9]{0,5}m$'')'
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                        x-kubernetes-validations:
+                        - message: cpu must be a quantity such as 500m or 2
+                          rule: '!(''cpu'' in self) || self[''cpu''] != string(self[''cpu'']) || isQuantity(self[''cpu''])'
+                        - message: memory must be a quantity such as 512Mi or 2Gi
+                          rule: '!(''memory'' in self) || self[''memory''] != string(self[''memory'']) || isQuantity(self[''memory''])'
+                    type: object
+                  tolerations:
+                    description: 'The taints that the relay tolerates. Default: all.'
+                    items:
+                      properties:
+                        effect:
+                          type: string
+                        key:
+                          type: string
+                        operator:
+                          type: string
+                        tolerationSeconds:
+                          format: int64
+                          type: integer
+                        value:
+                          type: string
+                      type: object
+                    nullable: true
+                    type: array
+                  useInSecrets:
+                    description: |-
+                      Whether the connection Secrets lead through the relay. Before you remove the relay, set this to `false` and restart the
+                      applications. Default: true.
+                    nullable: true
+                    type: boolean
+                type: object
               replicaPooler:
                 description: 'PgBouncer between readers and the replicas, behind the Service `<cluster>-pooler-ro`. Default: none.'
                 nullable: true
@@ -3055,8 +3128,8 @@ spec:
                       type: boolean
                     secret:
                       description: |-
-                        Where the role's connection Secrets lead, and which further keys they have. With this field they also get the key
-                        `direct-uri`, which never leads through a pooler.
+                        Where the role's connection Secrets lead, and which further keys they have. With this field, or with a relay, they also get the key
+                        `direct-uri`, which leads through neither a pooler nor the relay.
                       nullable: true
                       properties:
                         extraKeys:
@@ -3070,8 +3143,9 @@ spec:
                           type: object
                         via:
                           description: |-
-                            Where the keys of a connection Secret lead. `Primary`: to the instances. `Pooler`: to `spec.pooler`, and the keys for readers to
-                            `spec.replicaPooler`, as soon as that pooler is ready. Default: `Primary`.
+                            Where the keys of a connection Secret lead. `Primary`: directly to the instances. `Pooler`: to `spec.pooler`, and the keys for readers to
+                            `spec.replicaPooler`, as soon as that pooler is ready. Default: to the instances. With `spec.relay`, the keys for writers lead
+                            through the relay, except with `Primary`.
                           enum:
                           - Primary
                           - Pooler
@@ -3665,9 +3739,18 @@ spec:
                     - InPlace
                     nullable: true
                     type: string
+                  primaryMethod:
+                    description: |-
+                      `KeepData`: pgherd switches over if that loses nothing. A primary with rows in unlogged tables, or with a logical slot of which no
+                      replica has a usable copy, restarts in place instead, which pauses writes for longer. `Switchover`: pgherd always switches over.
+                    enum:
+                    - KeepData
+                    - Switchover
+                    nullable: true
+                    type: string
                   strategy:
                     description: |-
-                      `Automatic`: pgherd restarts the replicas one by one, then moves the primary role and restarts the former primary. `Supervised`: it restarts the replicas, and the
+                      `Automatic`: pgherd restarts the replicas one by one, and then the primary, as `primaryMethod` says. `Supervised`: it restarts the replicas, and the
                       primary waits for the annotation `pgherd.dev/switchover: any` (a single instance for `pgherd.dev/restart: now`). `OnDelete`: an instance restarts when somebody
                       deletes its pod.
                     enum:
@@ -3791,6 +3874,10 @@ spec:
             x-kubernetes-validations:
             - message: 'synchronous.replicas must be less than instances: the primary is not one of its own replicas. For one instance, remove synchronous or set its mode to "Off"'
               rule: '!has(self.synchronous) || self.synchronous.mode == ''Off'' || self.instances == 0 || (has(self.synchronous.replicas) ? self.synchronous.replicas : 1) < self.instances'
+            - message: 'relay cannot be combined with an address in postgresql.pgHba, because PostgreSQL sees only the relay''s address: write address: all, and name the clients in networkPolicy.clients'
+              rule: '!has(self.relay) || !has(self.postgresql) || !has(self.postgresql.pgHba) || self.postgresql.pgHba.all(rule, rule.address == ''all'')'
+            - message: 'relay cannot be combined with outsideReplica.address, because PostgreSQL sees only the relay''s address: remove the address, and name it in networkPolicy.clients'
+              rule: '!has(self.relay) || !has(self.outsideReplica) || !has(self.outsideReplica.address)'
             - message: restore needs backup.objectStore, which the cluster is restored from
               rule: '!has(self.restore) || has(self.backup)'
             - message: 'walStorage cannot be removed: the instances have their WAL there; for a cluster without it restore a backup into a new one'
@@ -4354,6 +4441,12 @@ spec:
                     format: int64
                     nullable: true
                     type: integer
+                  emptied:
+                    description: The first unlogged tables and sequences that the change of the primary has emptied. Absent if that is not known.
+                    items:
+                      type: string
+                    nullable: true
+                    type: array
                   forced:
                     description: |-
                       True if somebody forced the promotion although too few instances had answered. Commits that only the missing

@@ -96,7 +96,7 @@ func preparePause(kind string, session Session) (func() error, error) {
 	case "idle":
 		return func() error { time.Sleep(2 * time.Second); return nil }, nil
 	case "busy":
-		return func() error { _, err := session.Query("select pg_sleep(3600)::text"); return err }, nil
+		return func() error { return sleepOnThisServer(session) }, nil
 	case "listening":
 		return session.Listen()
 	}
@@ -105,4 +105,15 @@ func preparePause(kind string, session Session) (func() error, error) {
 
 func report(kind, outcome, detail string) {
 	fmt.Printf("%s %.3f %s %s\n", kind, float64(time.Now().UnixMilli())/1000, outcome, strings.Join(strings.Fields(detail), " "))
+}
+
+// sleepOnThisServer waits inside a statement. After a fatal error from a pooler, lib/pq repeats the statement on a new connection,
+// and there it must not sleep again.
+func sleepOnThisServer(session Session) error {
+	const server = "extract(epoch from pg_postmaster_start_time())"
+	present, err := session.Query("select " + server + "::text")
+	if err == nil {
+		_, err = session.Query(fmt.Sprintf("select pg_sleep(case %s when %s then 3600 else 0 end)::text", server, present))
+	}
+	return err
 }

@@ -9,6 +9,7 @@ mod moving_in;
 mod pooled_clients;
 mod pooled_readers;
 mod preferred_place;
+mod relay;
 mod rollout;
 mod runaway;
 mod small_clusters;

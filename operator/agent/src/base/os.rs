@@ -3,7 +3,13 @@
 
 use std::{fs::File, io, ops::Range, os::fd::BorrowedFd, time::Duration};
 
-use nix::time::ClockId;
+use nix::{
+    sys::socket::{setsockopt, sockopt},
+    time::ClockId,
+};
+use pgherd_core::pooling::keepalives::Keepalives;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use tokio::net::TcpStream;
 
 /// The clock that goes on while the machine sleeps.
 #[cfg(target_os = "linux")]
@@ -99,3 +105,22 @@ pub(crate) fn stay_on_processor(processor: usize) {
 /// macOS binds no thread to a processor.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn stay_on_processor(_: usize) {}
+
+/// A proxy needs a file for each connection, and containerd 2 begins with a soft limit of 1,024.
+pub(crate) fn raise_file_limit() -> io::Result<()> {
+    let limit = getrlimit(Resource::Nofile);
+    Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?)
+}
+
+pub(crate) fn set_keepalives(stream: &TcpStream, keepalives: Keepalives) -> io::Result<()> {
+    setsockopt(stream, sockopt::KeepAlive, &true)?;
+    #[cfg(target_os = "linux")]
+    setsockopt(stream, sockopt::TcpKeepIdle, &keepalives.idle)?;
+    setsockopt(stream, sockopt::TcpKeepInterval, &keepalives.interval)?;
+    Ok(setsockopt(stream, sockopt::TcpKeepCount, &keepalives.count)?)
+}
+
+/// Whether closing the socket resets its connection. That also holds if the process dies.
+pub(crate) fn set_reset_on_close(stream: &TcpStream, resets: bool) -> io::Result<()> {
+    Ok(setsockopt(stream, sockopt::Linger, &nix::libc::linger { l_onoff: resets.into(), l_linger: 0 })?)
+}

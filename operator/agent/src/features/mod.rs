@@ -5,6 +5,7 @@ pub mod database_load;
 pub mod memory_guard;
 pub mod migration;
 pub mod pooler;
+pub mod relay;
 pub mod scripts;
 pub mod upgrade;
 pub mod warming;

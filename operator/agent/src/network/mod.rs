@@ -1,4 +1,5 @@
 //! Certificates and plain listeners. Nothing here knows what is asked or answered.
 
 pub mod plain;
+pub mod reach;
 pub mod tls;

@@ -7,7 +7,7 @@ use futures::StreamExt;
 
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::{
-    apps::v1::{Deployment, StatefulSet},
+    apps::v1::{DaemonSet, Deployment, StatefulSet},
     batch::v1::Job,
     core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount},
     networking::v1::NetworkPolicy,
@@ -49,6 +49,7 @@ pub struct Stores {
     pub jobs: Kept<Job>,
     pub stateful_sets: Kept<StatefulSet>,
     pub deployments: Kept<Deployment>,
+    pub daemon_sets: Kept<DaemonSet>,
     pub services: Kept<Service>,
     pub config_maps: Kept<ConfigMap>,
     pub accounts: Kept<ServiceAccount>,
@@ -85,6 +86,7 @@ impl Stores {
             jobs: starter.start_owned(),
             stateful_sets: starter.start_owned(),
             deployments: starter.start_owned(),
+            daemon_sets: starter.start_owned(),
             services: starter.start_owned(),
             config_maps: starter.start_owned(),
             accounts: starter.start_owned(),
@@ -121,6 +123,7 @@ impl Stores {
             nodes: _,
             postgres_roles: _,
             deployments: _,
+            daemon_sets: _,
             changes: _,
             cluster_feed: _,
         } = self;

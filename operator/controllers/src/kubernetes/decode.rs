@@ -5,7 +5,7 @@
 
 use k8s_openapi::{
     api::{
-        apps::v1::{Deployment, StatefulSet},
+        apps::v1::{DaemonSet, Deployment, StatefulSet},
         batch::v1::Job,
         coordination::v1::Lease,
         core::v1::{ConfigMap, Event, PersistentVolumeClaim, Pod, Secret, Service, ServiceAccount},
@@ -51,7 +51,7 @@ macro_rules! decodable {
 }
 
 decodable!(Backup, BackupSchedule, PostgresCluster, PostgresClusterSpec, PostgresRole);
-decodable!(Deployment, Job, Pod, StatefulSet);
+decodable!(DaemonSet, Deployment, Job, Pod, StatefulSet);
 decodable!(ConfigMap, PersistentVolumeClaim, Secret, StorageClass);
 decodable!(NetworkPolicy, PodDisruptionBudget, Role, RoleBinding, Service, ServiceAccount);
 decodable!(Event, Lease, ObjectMeta);

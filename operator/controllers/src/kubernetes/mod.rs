@@ -17,6 +17,7 @@ pub mod pins;
 pub mod primary;
 pub mod refusals;
 pub mod register;
+pub mod relay;
 pub mod resources;
 pub mod scope;
 pub mod short_hash;

@@ -1,6 +1,7 @@
 //! Applies what was built, in an order in which each object finds what it needs.
 
 pub(super) mod hibernation;
+mod relay;
 
 use k8s_openapi::api::core::v1::Service;
 use kube::{
@@ -93,8 +94,19 @@ pub async fn apply_resources(
     now: Now,
 ) -> Applied {
     // Without `..`: a kind that is built and that nobody applies must not compile.
-    let Resources { account, role, role_binding, config_map, services, budgets, network_policy, poolers, stateful_set } =
-        resources;
+    let Resources {
+        account,
+        role,
+        role_binding,
+        config_map,
+        services,
+        budgets,
+        network_policy,
+        relay_policy,
+        poolers,
+        relay,
+        stateful_set,
+    } = resources;
     let stores = &context.stores;
     let applier = Applier {
         client: &context.client,
@@ -132,6 +144,7 @@ pub async fn apply_resources(
         let wanted = poolers.iter().find(|pooler| pooler.target == target);
         round.keep_pooler(&applier, cluster, target, wanted, objects).await;
     }
+    round.keep_relay(&applier, cluster, relay.as_ref(), relay_policy.as_ref(), objects).await;
     // A new cluster waits for everything: its names may be taken. Later a refused Service or pooler must not hold up a new image.
     if round.applied.problems.is_empty() || (pods_can_run && cluster.status.system_id.is_some()) {
         round.note(applier.apply(&stores.stateful_sets, stateful_set, objects).await);

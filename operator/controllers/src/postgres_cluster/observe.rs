@@ -59,6 +59,7 @@ use crate::{
         agent_client::{AgentAddress, AgentClient, AgentClientError, OperatorIdentity},
         pins::{Pins, find_successor},
         register::RegisterClient,
+        relay::RelayCoverage,
     },
     pod::claims::{ClaimName, VolumeKind, is_of_kind},
 };
@@ -100,6 +101,7 @@ pub struct Observed {
     /// The bytes that the data claim of each pod has.
     pub capacities: BTreeMap<String, u64>,
     pub poolers: BTreeMap<PoolerTarget, ObservedPooler>,
+    pub relay: RelayCoverage,
     /// The cluster's Backup objects.
     pub backups: Vec<Arc<Backup>>,
     /// The cluster's BackupSchedules.
@@ -281,6 +283,7 @@ pub async fn observe(
         growing,
         capacities,
         poolers: observe_poolers(context, cluster),
+        relay: RelayCoverage::observe(&context.stores, &cluster.namespace, &cluster.name),
         backups,
         schedules: context.stores.schedules.of_cluster(&cluster.namespace, &cluster.name),
         template,

@@ -195,13 +195,13 @@ fn is_in_time(certificate: &str, now: Timestamp) -> bool {
     parsed.is_ok_and(|(_, parsed)| parsed.validity().not_after.timestamp() > now.as_second())
 }
 
-/// Every name by which clients and agents within the Kubernetes cluster reach it. `poolers` are the names of their Services.
+/// Every name by which clients and agents within the Kubernetes cluster reach it. `proxies` are the Services of its poolers and its relay.
 #[must_use]
-pub fn server_hosts(cluster: &str, namespace: &str, domain: &str, poolers: &[String]) -> Vec<String> {
+pub fn server_hosts(cluster: &str, namespace: &str, domain: &str, proxies: &[String]) -> Vec<String> {
     let pods = names::pods_service(cluster);
     let mut hosts = vec![format!("*.{pods}.{namespace}.svc"), format!("*.{pods}.{namespace}.svc.{domain}")];
     let services = [names::rw_service(cluster), names::ro_service(cluster), names::r_service(cluster)];
-    for service in services.into_iter().chain(poolers.iter().cloned()) {
+    for service in services.into_iter().chain(proxies.iter().cloned()) {
         for suffix in
             [String::new(), format!(".{namespace}"), format!(".{namespace}.svc"), format!(".{namespace}.svc.{domain}")]
         {

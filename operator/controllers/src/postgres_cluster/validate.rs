@@ -22,6 +22,7 @@ mod primary;
 mod problems;
 mod quantities;
 mod references;
+mod relay;
 mod restore;
 mod resume;
 pub mod rolled;
@@ -163,6 +164,7 @@ pub fn validate_cluster(
         awaits_promotion: standby::list_waiting_fields(cluster),
         // A pooler needs a primary, on which it looks passwords up.
         poolers: pooler::validate_poolers(spec, &mut problems).into_iter().filter(|_| standby.is_none()).collect(),
+        relay: relay::validate_relay(spec, &mut problems),
         standby,
         retired: standby::validate_retired(cluster, &mut problems),
         former_retirement: former_retirement::find_former_retirement(cluster, references, &mut problems),

@@ -29,7 +29,7 @@ use crate::{
 };
 
 /// Events come last: they are chosen by the objects before them.
-const KINDS: [Kind; 13] = [
+const KINDS: [Kind; 14] = [
     BACKUPS.0,
     SCHEDULES.0,
     Kind(PGHERD, "postgresroles"),
@@ -39,6 +39,7 @@ const KINDS: [Kind; 13] = [
     Kind("v1", "services"),
     Kind("apps/v1", "statefulsets"),
     Kind("apps/v1", "deployments"),
+    Kind("apps/v1", "daemonsets"),
     Kind("batch/v1", "jobs"),
     Kind("policy/v1", "poddisruptionbudgets"),
     Kind("networking.k8s.io/v1", "networkpolicies"),

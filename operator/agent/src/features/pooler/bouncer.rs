@@ -10,7 +10,6 @@ use pgherd_core::{
     agent_api::{POSTGRES_PORT, PoolerPeers, PoolerTarget},
     cluster::register::Holder,
 };
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::{
     process::{Child, Command},
     task::JoinSet,
@@ -158,12 +157,6 @@ fn warn_of_refusal(outcome: Result<(), ConsoleError>, what: &str) -> Result<(), 
         }
         outcome => outcome,
     }
-}
-
-/// PgBouncer needs a file for each connection, and containerd 2 begins with a soft limit of 1,024.
-pub(super) fn raise_file_limit() -> io::Result<()> {
-    let limit = getrlimit(Resource::Nofile);
-    Ok(setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?)
 }
 
 /// The command for a PgBouncer with the settings in `folder`.

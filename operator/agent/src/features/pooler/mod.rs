@@ -46,7 +46,7 @@ use tokio::{
 
 use self::{
     accept::{Accepted, keep_accepting},
-    bouncer::{Bouncer, raise_file_limit},
+    bouncer::Bouncer,
     ending::await_end,
     listing::{Listing, watch_listing},
     peers::Relays,
@@ -58,6 +58,7 @@ use crate::{
     base::{
         causes::describe_chain,
         end_signals::EndSignals,
+        os::raise_file_limit,
         runtime::{build_runtime, start_log},
         tasks::{Restarts, Tasks},
     },

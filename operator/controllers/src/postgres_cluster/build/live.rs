@@ -95,6 +95,9 @@ pub(super) fn fit_to_live(resources: &mut Resources, input: &BuildInput<'_>) {
         for pooler in &mut resources.poolers {
             leave_ids_out(pooler.deployment.spec.as_mut().and_then(|deployment| deployment.template.spec.as_mut()));
         }
+        leave_ids_out(
+            resources.relay.as_mut().and_then(|relay| relay.daemon_set.spec.as_mut()?.template.spec.as_mut()),
+        );
     }
     if input.cluster.status.system_id.is_some() {
         keep_ids(resources.stateful_set.spec.as_mut().and_then(|set| set.template.spec.as_mut()), input.live_pod);

@@ -9,6 +9,7 @@ pub mod pdb;
 pub mod pooler;
 pub mod pooler_peers;
 pub mod rbac;
+pub mod relay;
 pub mod secrets;
 pub mod services;
 pub mod stateful_set;
@@ -34,7 +35,9 @@ use pgherd_crds::{
 pub use self::live::Live;
 use self::{
     live::fit_to_live,
+    network_policy::relay::build_relay_policy,
     pooler::{PoolerResources, build_pooler},
+    relay::{RelayResources, build_relay},
 };
 use super::validate::{ValidatedCluster, ValidatedPooler};
 use crate::pod::{extras::inherit_labels, files::Collision};
@@ -74,7 +77,9 @@ pub struct Resources {
     pub services: Vec<Service>,
     pub budgets: Vec<PodDisruptionBudget>,
     pub network_policy: Option<NetworkPolicy>,
+    pub relay_policy: Option<NetworkPolicy>,
     pub poolers: Vec<PoolerResources>,
+    pub relay: Option<RelayResources>,
     pub stateful_set: StatefulSet,
 }
 
@@ -97,6 +102,8 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         build_pooler(cluster, &ValidatedPooler { mode, ..pooler.clone() }, input.pgherd_image, input.pooler_image)
     };
     let ingress = input.live.allowance.as_ref().map(|allowance| allowance.ingress).unwrap_or_default();
+    let neighbours = &input.live.neighbours;
+    let network_policy = network_policy::build_network_policy(cluster, input.operator_namespace, neighbours, ingress);
     let mut resources = Resources {
         account: rbac::build_account(cluster),
         role: rbac::build_role(cluster),
@@ -104,12 +111,9 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         config_map: config_map::build_config_map(cluster, input.replicas)?,
         services: services::build_services(cluster),
         budgets: pdb::build_budgets(cluster, input.protect_primary, input.live.awaits_drain),
-        network_policy: network_policy::build_network_policy(
-            cluster,
-            input.operator_namespace,
-            &input.live.neighbours,
-            ingress,
-        ),
+        relay_policy: network_policy.as_ref().and_then(|own| build_relay_policy(cluster, own, neighbours)),
+        network_policy,
+        relay: cluster.relay.as_ref().map(|relay| build_relay(cluster, relay, input.pgherd_image)).transpose()?,
         poolers: cluster.poolers.iter().map(build_pooler).collect::<Result<_, _>>()?,
         stateful_set: stateful_set::build_stateful_set(input)?,
     };

@@ -2,6 +2,7 @@
 //! anywhere. The exception is a copy that expires, which must not reach the servers of its source's foreign tables.
 
 pub mod others;
+pub mod relay;
 #[cfg(test)]
 mod tests;
 
@@ -79,6 +80,9 @@ fn build_ingress(
         // Each side of a migration follows the other one at some time.
         let partners = cluster.migrates_from.iter().chain(&neighbours.migration_targets);
         peers.extend(own.iter().cloned().chain(partners.map(|name| pods_with(keys::CLUSTER, name))));
+        // A relay has a policy of its own. That of a migration's source follows the source's Services here.
+        let relays = cluster.relay.iter().map(|_| &cluster.name).chain(&cluster.migrates_from);
+        peers.extend(relays.map(|name| pods_with(keys::RELAY_OF, name)));
     }
     let mut ports = vec![
         (POSTGRES_PORT, clients),

@@ -136,7 +136,7 @@ fn service_spec(selector: BTreeMap<String, String>, ports: Vec<ServicePort>) -> 
     ServiceSpec { selector: Some(selector), ports: Some(ports), ..ServiceSpec::default() }
 }
 
-fn postgres_port() -> ServicePort {
+pub(super) fn postgres_port() -> ServicePort {
     port(POSTGRES_PORT_NAME, POSTGRES_PORT)
 }
 

@@ -19,9 +19,20 @@ fn build(spec: &str) -> Resources {
 
 #[test]
 fn the_objects_of_a_minimal_cluster() {
-    let Resources { account, role, role_binding, config_map, services, budgets, network_policy, poolers, stateful_set } =
-        build(MINIMAL);
-    assert!(poolers.is_empty());
+    let Resources {
+        account,
+        role,
+        role_binding,
+        config_map,
+        services,
+        budgets,
+        network_policy,
+        relay_policy,
+        poolers,
+        relay,
+        stateful_set,
+    } = build(MINIMAL);
+    assert!(poolers.is_empty() && relay.is_none() && relay_policy.is_none());
     insta::assert_yaml_snapshot!("account", account);
     insta::assert_yaml_snapshot!("role", role);
     insta::assert_yaml_snapshot!("role_binding", role_binding);

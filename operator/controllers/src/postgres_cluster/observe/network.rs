@@ -26,9 +26,9 @@ pub struct Neighbours {
 #[must_use]
 pub fn observe_neighbours(stores: &Stores, cluster: &ValidatedCluster) -> Neighbours {
     let (namespace, name) = (&cluster.namespace, &cluster.name);
-    // The policy of a cluster selects only that cluster's pods.
-    let others =
-        stores.network_policies.of_namespace_except(namespace, |policy, of| policy == names::network_policy(of));
+    // The policies of a cluster select only that cluster's pods.
+    let is_of_cluster = |policy: &str, of: &str| policy == names::network_policy(of) || policy == names::relay(of);
+    let others = stores.network_policies.of_namespace_except(namespace, is_of_cluster);
     let mut neighbours = Neighbours {
         policies: others.iter().filter_map(|policy| policy.spec.clone()).collect(),
         ..Neighbours::default()

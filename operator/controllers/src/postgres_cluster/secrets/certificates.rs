@@ -13,6 +13,7 @@ use crate::{
     postgres_cluster::{
         build::{
             pooler::pooler_name,
+            relay::list_relay_services,
             secrets::{build_ca_secret, build_tls_secret},
         },
         problem::ApplyProblem,
@@ -134,9 +135,9 @@ impl Secrets<'_> {
     ) -> Result<ServerCertificate, SecretsError> {
         let (context, cluster) = (self.context, self.cluster);
         let domain = &context.settings.cluster_domain;
-        let poolers: Vec<String> =
-            cluster.poolers.iter().map(|pooler| pooler_name(&cluster.name, pooler.target)).collect();
-        let mut hosts = server_hosts(&cluster.name, &cluster.namespace, domain, &poolers);
+        let poolers = cluster.poolers.iter().map(|pooler| pooler_name(&cluster.name, pooler.target));
+        let proxies = Vec::from_iter(poolers.chain(list_relay_services(cluster).into_iter().map(|(name, _)| name)));
+        let mut hosts = server_hosts(&cluster.name, &cluster.namespace, domain, &proxies);
         hosts.extend(cluster.alt_names.iter().cloned().chain(find_balanced_hosts(context, cluster)));
         let Some(name) = &cluster.tls_secret else { return self.make_certificate(tls, hosts, now).await };
         let (given, needed) = (self.read_given(name).await?, needed_hosts(&cluster.name, &cluster.namespace));

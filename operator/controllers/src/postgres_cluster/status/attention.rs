@@ -8,9 +8,9 @@ use pgherd_crds::{
             CHANGES_PROCEED, CLEANUP_PROCEEDS, CLIENTS_ADMITTED, CLIENTS_CHOSEN, COLLATIONS_CURRENT,
             COMMITS_REPLICATED, CREDENTIALS_CURRENT, DATA_INTACT, HISTORY_COMPLETE, INSTANCES_CURRENT,
             MEMORY_SUFFICIENT, MIRROR_CURRENT, MONITORED, OUTSIDE_REPLICA_CURRENT, POOLER_AVAILABLE, PRIMARY_AVAILABLE,
-            READY, READY_TO_TAKE_OVER, RESPONSIVE, RESTORED_ON_CREATE, ROLES_CURRENT, SCHEDULES_HEALTHY,
-            SCRIPTS_CURRENT, SLOTS_SURVIVE, SOLE_WRITER, SPEC_FOLLOWED, STALLED, STANDBY, SUSPENDED, VOLUMES_HAVE_ROOM,
-            VOLUMES_STAY, VOTERS_GENUINE,
+            READY, READY_TO_TAKE_OVER, RELAY_AVAILABLE, RESPONSIVE, RESTORED_ON_CREATE, ROLES_CURRENT,
+            SCHEDULES_HEALTHY, SCRIPTS_CURRENT, SLOTS_SURVIVE, SOLE_WRITER, SPEC_FOLLOWED, STALLED, STANDBY, SUSPENDED,
+            VOLUMES_HAVE_ROOM, VOLUMES_STAY, VOTERS_GENUINE,
         },
         shared::Condition,
     },
@@ -19,7 +19,7 @@ use pgherd_crds::{
 use crate::condition::Status;
 
 /// Conditions that have no part in `Ready`.
-const BESIDE_READY: [&str; 33] = [
+const BESIDE_READY: [&str; 34] = [
     SOLE_WRITER,
     HISTORY_COMPLETE,
     VOTERS_GENUINE,
@@ -48,6 +48,7 @@ const BESIDE_READY: [&str; 33] = [
     ACCESSIBLE,
     ROLES_CURRENT,
     POOLER_AVAILABLE,
+    RELAY_AVAILABLE,
     CERTIFICATES_CURRENT,
     SPEC_FOLLOWED,
     MONITORED,
@@ -62,7 +63,9 @@ pub(super) fn build_attention(conditions: &[Condition]) -> Option<String> {
         (SUSPENDED, Status::True) => true,
         (STALLED, Status::True) => unready != Some(&is.reason),
         (PRIMARY_AVAILABLE, Status::False) => {
-            [Reason::CommitsWait, Reason::PrimaryUnavailable, Reason::PrimaryStalled].iter().any(|it| is.reason == *it)
+            [Reason::CommitsWait, Reason::CheckpointerAwaited, Reason::PrimaryUnavailable, Reason::PrimaryStalled]
+                .iter()
+                .any(|it| is.reason == *it)
         }
         (SCRIPTS_CURRENT, Status::False) => is.reason == Reason::CopyNotMasked,
         (type_, Status::False) => BESIDE_READY.contains(&type_),

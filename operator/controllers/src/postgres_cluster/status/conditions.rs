@@ -20,6 +20,7 @@ mod parameters;
 mod pooler;
 mod primary;
 mod ready;
+mod relay;
 mod replicas;
 mod resources;
 mod resume;
@@ -108,7 +109,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let blocked = failover_blocked(input);
     let roles = roles_current(input);
     let scripts = scripts_current(input);
-    let pooler = pooler_available(input);
+    let (pooler, relay) = (pooler_available(input), relay::relay_available(input));
     let cause = stalled.clone().or_else(|| empty_start::find_refusal(input));
     let parts = Parts { stalled: cause.as_ref(), blocked: &blocked, primary: &primary, replicas: &replicas };
     let is_standby = input.standby_phase().is_some();
@@ -124,6 +125,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
             .or_else(|| find_unrun(input, scripts.as_ref()))
             .or_else(|| find_closed(input))
             .or_else(|| find_awaited(input, pooler.as_ref()))
+            .or_else(|| relay::find_awaited_relay(input, relay.as_ref()))
             .or_else(|| find_unrouted(input)),
     };
     let build_ready = if is_following { standby::build_ready } else { build_ready };
@@ -161,7 +163,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(is_following.then(|| standby::standby(input)));
     all.extend(standby::ready_to_take_over(input).filter(|_| is_following));
     all.extend(list_warnings(input, members));
-    all.extend(pooler);
+    all.extend(pooler.into_iter().chain(relay));
     let locks = waits::locks_granted(input);
     let pools = pools_have_room(input, locks.is_some());
     all.extend([waits::statements_fast(input), locks, waits::cpu_sufficient(input), pools].into_iter().flatten());

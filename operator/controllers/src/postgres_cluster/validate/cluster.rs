@@ -7,7 +7,10 @@ use k8s_openapi::{
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
 };
 use pgherd_core::{
-    agent_api::{Bootstrap, HbaEntry, InitdbOptions, InstanceSize, ReplicaLogin, ResumeConfig, StandbyConfig, Timings},
+    agent_api::{
+        Bootstrap, HbaEntry, InitdbOptions, InstanceSize, PoolerTarget, ReplicaLogin, ResumeConfig, StandbyConfig,
+        Timings,
+    },
     backup::{cloud::Cloud, record::StoreConfig},
     cluster::restore::RestoreRequest,
     quantity::parse_bytes,
@@ -17,7 +20,7 @@ use pgherd_crds::{
     names::keys,
     v1alpha1::{
         postgres_cluster::{
-            ActivityHistory, CacheWarming, DisruptionBudget, LogFormat, MemoryGuard, ReplicaSource, Services,
+            ActivityHistory, CacheWarming, DisruptionBudget, LogFormat, MemoryGuard, Relay, ReplicaSource, Services,
             SynchronousMode, WritesGo,
         },
         role::ClusterRole,
@@ -129,6 +132,7 @@ pub struct ValidatedCluster {
     pub migrates_from: Option<String>,
     /// `spec.pooler` and `spec.replicaPooler`, where they are set.
     pub poolers: Vec<ValidatedPooler>,
+    pub relay: Option<Relay>,
     /// `spec.roles` lets the superuser in by a password.
     pub superuser_clients: bool,
     /// Roles of `spec.roles` whose passwords something else rotates.
@@ -303,6 +307,12 @@ pub enum InstancesKept {
 }
 
 impl ValidatedCluster {
+    /// Whether `spec.pooler` is in effect.
+    #[must_use]
+    pub fn has_primary_pooler(&self) -> bool {
+        self.poolers.iter().any(|pooler| pooler.target == PoolerTarget::Primary)
+    }
+
     /// The major version that a primary last served with.
     #[must_use]
     pub fn served_version(&self) -> Option<u32> {

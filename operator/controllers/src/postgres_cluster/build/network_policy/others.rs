@@ -10,11 +10,11 @@ use kube::core::{Selector, SelectorExt};
 use pgherd_core::agent_api::{METRICS_PORT, POSTGRES_PORT, PoolerTarget};
 use pgherd_crds::names::{ROLE_PRIMARY, ROLE_REPLICA, keys};
 
-use super::{EGRESS, INGRESS};
+use super::{EGRESS, INGRESS, list_peers};
 use crate::postgres_cluster::{
     build::{APP_NAME, labels, pooler::pooler_labels, services::POSTGRES_PORT_NAME},
     observe::network::Neighbours,
-    validate::ValidatedCluster,
+    validate::{Admitted, ValidatedCluster},
 };
 
 type Labels = BTreeMap<String, String>;
@@ -43,18 +43,27 @@ pub fn is_ingress_restricted(cluster: &ValidatedCluster, neighbours: &Neighbours
 #[must_use]
 pub fn find_admitted(cluster: &ValidatedCluster, neighbours: &Neighbours, port: ClientPort) -> OthersAdmit {
     let openable = list_openable(cluster, neighbours);
-    let is_open = |pod: &Labels| {
-        !is_restricted(neighbours, INGRESS, pod)
-            || list_rules(neighbours, pod, port).any(|rule| rule.from.as_ref().is_none_or(Vec::is_empty))
-    };
     let poolers = cluster.poolers.iter().map(|pooler| of_pooler(cluster, pooler.target));
-    if openable.iter().all(is_open) {
+    if openable.iter().all(|pod| is_open(neighbours, pod, port)) {
         OthersAdmit::Everybody
     } else if openable.into_iter().chain(poolers).any(|pod| list_rules(neighbours, &pod, port).next().is_some()) {
         OthersAdmit::SomeClients
     } else {
         OthersAdmit::Nobody
     }
+}
+
+/// Whom the policies admit to the port of PostgreSQL or PgBouncer in this pod.
+pub(super) fn find_clients(neighbours: &Neighbours, pod: &Labels) -> Admitted {
+    if is_open(neighbours, pod, ClientPort::Postgres) {
+        return Admitted::Everybody;
+    }
+    Admitted::Only(list_peers(&Vec::from_iter(list_rules(neighbours, pod, ClientPort::Postgres).cloned())))
+}
+
+fn is_open(neighbours: &Neighbours, pod: &Labels, port: ClientPort) -> bool {
+    !is_restricted(neighbours, INGRESS, pod)
+        || list_rules(neighbours, pod, port).any(|rule| rule.from.as_ref().is_none_or(Vec::is_empty))
 }
 
 /// Whether another policy restricts the egress of a pod that the cluster has or will have.
@@ -71,14 +80,10 @@ pub(super) fn has_own_policy(cluster: &ValidatedCluster, target: PoolerTarget, n
 
 /// The labels of the instances as they are and as they will be, and those of each pooler that has no policy of its own.
 fn list_openable(cluster: &ValidatedCluster, neighbours: &Neighbours) -> Vec<Labels> {
-    let with_role = |role: &str| {
-        let mut pod = with_inherited(cluster, labels(&cluster.name));
-        pod.insert(keys::ROLE.to_owned(), role.to_owned());
-        pod
-    };
     let running = neighbours.pod_labels.iter().filter(|pod| pod.get(keys::NAME).is_some_and(|app| app == APP_NAME));
     let poolers = cluster.poolers.iter().filter(|pooler| !has_own_policy(cluster, pooler.target, neighbours));
-    let instances = [ROLE_PRIMARY, ROLE_REPLICA].map(with_role).into_iter().chain(running.cloned());
+    let instances =
+        [ROLE_PRIMARY, ROLE_REPLICA].map(|role| of_instance(cluster, role)).into_iter().chain(running.cloned());
     instances.chain(poolers.map(|pooler| of_pooler(cluster, pooler.target))).collect()
 }
 
@@ -107,7 +112,13 @@ fn includes(ports: &NetworkPolicyPort, port: ClientPort) -> bool {
     }
 }
 
-fn of_pooler(cluster: &ValidatedCluster, target: PoolerTarget) -> Labels {
+pub(super) fn of_instance(cluster: &ValidatedCluster, role: &str) -> Labels {
+    let mut pod = with_inherited(cluster, labels(&cluster.name));
+    pod.insert(keys::ROLE.to_owned(), role.to_owned());
+    pod
+}
+
+pub(super) fn of_pooler(cluster: &ValidatedCluster, target: PoolerTarget) -> Labels {
     with_inherited(cluster, pooler_labels(&cluster.name, target))
 }
 

@@ -45,6 +45,7 @@ const RULES: &[(&str, Rule)] = &[
     ("postgresql", Rule::Adapted(adapt_postgresql)),
     ("primary", Rule::LeftOut),
     ("priorityClassName", Rule::Copied),
+    ("relay", Rule::LeftOut),
     ("replicaPooler", Rule::LeftOut),
     ("replicaSource", Rule::LeftOut),
     ("resources", Rule::Copied),

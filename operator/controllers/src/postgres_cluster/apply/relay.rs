@@ -1,0 +1,55 @@
+//! Applies the relay, in an order in which none of its pods ever runs without its NetworkPolicy.
+
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use kube::Resource;
+use pgherd_crds::names;
+
+use super::Round;
+use crate::{
+    kubernetes::{
+        apply::{AppliedObjects, Applier},
+        owner::is_controlled_by,
+        relay::list_relay_pods,
+    },
+    postgres_cluster::{build::relay::RelayResources, validate::ValidatedCluster},
+};
+
+impl Round<'_> {
+    /// The DaemonSet is created first and without pods, because it owns the objects that its pods need.
+    pub(super) async fn keep_relay(
+        &mut self,
+        applier: &Applier<'_>,
+        cluster: &ValidatedCluster,
+        wanted: Option<&RelayResources>,
+        policy: Option<&NetworkPolicy>,
+        objects: &mut AppliedObjects,
+    ) {
+        let (stores, name) = (&self.context.stores, names::relay(&cluster.name));
+        let known_problems = self.applied.problems.len();
+        if let Some(policy) = policy {
+            self.note(applier.apply(&stores.network_policies, policy, objects).await);
+        } else if stores.network_policies.get(&cluster.namespace, &name).is_some() {
+            // The pods of a removed relay accept connections for as long as they have clients.
+            if wanted.is_some() || list_relay_pods(stores, &cluster.namespace, &cluster.name).is_empty() {
+                self.delete_own(&stores.network_policies, cluster, &name).await;
+            }
+        }
+        let Some(wanted) = wanted else { return self.delete_own(&stores.daemon_sets, cluster, &name).await };
+        let live = stores.daemon_sets.get(&cluster.namespace, &name);
+        let live = live.filter(|live| is_controlled_by(&live.metadata, &cluster.uid));
+        let Some(owner) = live.and_then(|live| live.controller_owner_ref(&())) else {
+            return self.note(applier.apply(&stores.daemon_sets, &wanted.without_pods(), objects).await);
+        };
+        let RelayResources { daemon_set, account, role, role_binding, services } = &wanted.clone().owned_by(&owner);
+        let for_daemon_set = Applier { owner_uid: &owner.uid, ..*applier };
+        self.note(for_daemon_set.apply(&stores.accounts, account, objects).await);
+        self.note(for_daemon_set.apply(&stores.roles, role, objects).await);
+        self.note(for_daemon_set.apply(&stores.role_bindings, role_binding, objects).await);
+        for service in services {
+            self.note(for_daemon_set.apply(&stores.services, service, objects).await);
+        }
+        if self.applied.problems.len() == known_problems {
+            self.note(applier.apply(&stores.daemon_sets, daemon_set, objects).await);
+        }
+    }
+}
