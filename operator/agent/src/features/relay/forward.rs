@@ -1,6 +1,7 @@
 //! One connection through the relay. It waits for a server, copies bytes, and ends when that server has been replaced.
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests;
 
 use std::{
