@@ -12,7 +12,7 @@ shared=/var/cache/pgherd
 cache=${PGHERD_CACHE:-$HOME/.cache/pgherd}
 for store in "$cache"/bin-*/minio "$cache"/bin-*/versitygw*; do
   copy=$shared${store#"$cache"}
-  if [ -f "$store" ] && [ ! "$copy" -nt "$store" ]; then
+  if [ -f "$store" ] && { [ ! -e "$copy" ] || [ -n "$(find "$store" -newer "$copy")" ]; }; then
     install -D "$store" "$shared/copy.$$"
     install -d "${copy%/*}"
     mv "$shared/copy.$$" "$copy"
