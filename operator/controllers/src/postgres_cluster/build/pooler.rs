@@ -5,10 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::{
     api::{
         apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment},
-        core::v1::{
-            ConfigMap, Container, ContainerPort, PodSpec, PodTemplateSpec, Probe, Service, ServiceAccount,
-            TCPSocketAction,
-        },
+        core::v1::{ConfigMap, Container, PodSpec, PodTemplateSpec, Probe, Service, ServiceAccount, TCPSocketAction},
         policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
         rbac::v1::{Role, RoleBinding},
     },
@@ -30,7 +27,7 @@ use pgherd_crds::{
 use super::{
     BuildError, rbac,
     services::{POSTGRES_PORT_NAME, build_pooler_service},
-    stateful_set::{affinity::build_pooler_affinity, build_base_pod_spec},
+    stateful_set::{affinity::build_pooler_affinity, build_base_pod_spec, containers::port},
 };
 use crate::{
     pod::{
@@ -233,12 +230,6 @@ fn build_pod(
 ) -> Result<PodSpec, Collision> {
     let (volumes, mounts) = list_files(cluster, pooler).finish()?;
     let resources = pooler.resources.clone();
-    let port = |name: &str, number: u16| ContainerPort {
-        name: Some(name.to_owned()),
-        container_port: i32::from(number),
-        protocol: Some("TCP".to_owned()),
-        ..ContainerPort::default()
-    };
     let container = Container {
         name: CONTAINER.to_owned(),
         image: Some(pooler.image.clone().unwrap_or_else(|| pooler_image.to_owned())),

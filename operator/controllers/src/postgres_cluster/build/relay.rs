@@ -6,8 +6,8 @@ use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy, RollingUpdateDaemonSet},
         core::v1::{
-            Container, ContainerPort, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, Service, ServiceAccount,
-            ServicePort, ServiceSpec, Toleration,
+            Container, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, Service, ServiceAccount, ServicePort,
+            ServiceSpec, Toleration,
         },
         rbac::v1::{PolicyRule, Role, RoleBinding},
     },
@@ -32,6 +32,7 @@ use super::{
     services::{POSTGRES_PORT_NAME, postgres_port},
     stateful_set::{
         build_base_pod_spec,
+        containers::port,
         probes::{PROBE_PORT_NAME, build_liveness, build_readiness},
     },
 };
@@ -162,12 +163,7 @@ fn build_pod(cluster: &ValidatedCluster, relay: &Relay, image: &str) -> Result<P
     files.add_api_token();
     let (volumes, mounts) = files.finish()?;
     let ports = [(POSTGRES_PORT_NAME, POSTGRES_PORT), (POOLED_PORT_NAME, POOLED_PORT), (PROBE_PORT_NAME, PROBE_PORT)];
-    let ports = ports.map(|(name, number)| ContainerPort {
-        name: Some(name.to_owned()),
-        container_port: number.into(),
-        protocol: Some("TCP".to_owned()),
-        ..ContainerPort::default()
-    });
+    let ports = ports.map(|(name, number)| port(name, number));
     // Without a request, the relay would get the least processor time on a busy node.
     let requests = [("cpu", "25m"), ("memory", "16Mi")].map(|(name, amount)| (name.into(), Quantity(amount.into())));
     let requests = ResourceRequirements { requests: Some(requests.into()), ..ResourceRequirements::default() };

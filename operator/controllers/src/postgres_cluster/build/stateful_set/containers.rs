@@ -103,7 +103,7 @@ fn build_env(cluster: &ValidatedCluster) -> Vec<EnvVar> {
     own.into_iter().chain(cluster.pods.env.iter().cloned()).collect()
 }
 
-fn port(name: &str, number: u16) -> ContainerPort {
+pub(crate) fn port(name: &str, number: u16) -> ContainerPort {
     ContainerPort {
         name: Some(name.to_owned()),
         container_port: i32::from(number),
