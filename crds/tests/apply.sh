@@ -41,7 +41,7 @@ dry_run() { k apply --dry-run=server -f "$OUT/new.yaml" >"$OUT/answer" 2>&1; }
 set_finalizers() { k patch -f "$OUT/old.yaml" --type=merge -p "{\"metadata\": {\"finalizers\": $1}}" >/dev/null; }
 
 # Asks while the old object has the fixture's status. An operator would overwrite that status, but it leaves alone what is being
-# deleted. A round that is under way can still write, so an answer counts only if the object has not changed meanwhile.
+# deleted. A reconcile that is under way can still write, so an answer counts only if the object has not changed meanwhile.
 dry_run_with_status() {
   local rc version
   for _ in 1 2 3; do

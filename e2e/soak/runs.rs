@@ -1,6 +1,6 @@
 //! Judges whether each kind of Job has run as often as its schedule and the events explain. No I/O.
 //!
-//! Every Job needs a cause of its own, so a single round of a loop is found. The least number of successes is only an estimate.
+//! Every Job needs a cause of its own, so a single iteration of a loop is found. The least number of successes is only an estimate.
 
 use std::fmt::Write as _;
 

@@ -14,7 +14,7 @@ use crate::{
     wait::{Polled, until},
 };
 
-/// How long nothing but Leases may be written. It covers a renewal, and three rounds of an operator that has something to do.
+/// How long nothing but Leases may be written. It covers a renewal, and three reconciles of an operator that has something to do.
 const SILENCE: Duration = Duration::from_secs(3);
 
 /// Waits until everything of pgherd in a namespace rests. At least one of its clusters must have a primary.

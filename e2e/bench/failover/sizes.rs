@@ -1,4 +1,4 @@
-//! Times the plugin's verbs, the scrapes of the metrics and the operator's rounds at a usual size and at ten times that. Nothing may
+//! Times the plugin's verbs, the scrapes of the metrics and the operator's reconciles at a usual size and at ten times that. Nothing may
 //! grow faster than its job.
 
 use std::time::{Duration, Instant};
@@ -116,16 +116,16 @@ async fn time_all(primary: &str, times: &mut Times) -> Result<()> {
         scrape(pod).await?;
         times.push((format!("a scrape of {owner}"), began.elapsed()));
     }
-    let before = observe_rounds(&operator).await?;
+    let before = observe_reconciles(&operator).await?;
     for verb in VERBS {
         let began = Instant::now();
         call_plugin(&verb.replace("FORMER", primary)).await?;
         times.push((format!("kubectl pgherd {verb}"), began.elapsed()));
     }
     std::fs::remove_file(root().join("target/bench/report.tar.gz"))?;
-    let after = observe_rounds(&operator).await?;
+    let after = observe_reconciles(&operator).await?;
     let mean = Duration::try_from_secs_f64((after[0] - before[0]) / (after[1] - before[1]))?;
-    times.push(("the operator's mean round meanwhile".to_owned(), mean));
+    times.push(("the operator's mean reconcile meanwhile".to_owned(), mean));
     Ok(())
 }
 
@@ -138,8 +138,8 @@ async fn scrape(pod: &str) -> Result<String> {
     kubectl(NAMESPACE, &["get", "--raw", &format!("/api/v1/namespaces/{pod}/proxy/metrics")]).await
 }
 
-/// The seconds that the rounds of all clusters have taken so far, and their number.
-async fn observe_rounds(operator: &str) -> Result<[f64; 2]> {
+/// The seconds that the reconciles of all clusters have taken so far, and their number.
+async fn observe_reconciles(operator: &str) -> Result<[f64; 2]> {
     let metrics = scrape(operator).await?;
     let read = |part: &str| -> Result<f64> {
         let name = format!("pgherd_reconcile_duration_seconds_{part}{{controller=\"postgres-cluster\"}} ");

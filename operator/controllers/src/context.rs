@@ -96,7 +96,7 @@ impl Context {
         self.leadership.slowdown().stretch(usual)
     }
 
-    /// Drops what the books hold of all clusters but these. An ordinary deletion gives no controller a last round.
+    /// Drops what the books hold of all clusters but these. An ordinary deletion gives no controller a last reconcile.
     pub(crate) fn retain_clusters(&self, uids: &BTreeSet<String>) {
         let of_roles = self.stores.postgres_roles.all().into_iter().filter_map(|role| role.uid());
         self.roles.retain(&of_roles.chain(uids.iter().cloned()).collect());

@@ -1,5 +1,5 @@
 //! The loop of a controller: it reconciles each object that changes, counts, logs, and tries again what failed. PostgresClusters have their own,
-//! since their rounds must end before the operator does.
+//! since their reconciles must end before the operator does.
 
 use std::{
     error::Error,
@@ -25,8 +25,8 @@ use crate::{context::Context, telemetry::error_chain};
 /// The object has changed since it was read, and its next version is on its way.
 const RETRY_CONFLICT_AFTER: Duration = Duration::from_secs(1);
 
-/// Why a round failed.
-pub(super) trait RoundError: Error + Send + 'static {
+/// Why a reconcile failed.
+pub(super) trait ReconcileFailure: Error + Send + 'static {
     /// The stage that failed, for metrics.
     fn stage(&self) -> &'static str;
 
@@ -58,27 +58,27 @@ impl ControlLoop {
         shutdown: impl Future<Output = ()>,
     ) where
         K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
-        E: RoundError,
+        E: ReconcileFailure,
         F: Future<Output = Result<Action, E>> + Send + 'static,
     {
-        let rounds = controller
+        let reconciles = controller
             .with_config(Config::default().concurrency(self.concurrency))
             .run(
-                move |object, context| self.run_round(object, reconcile, context),
+                move |object, context| self.run_reconcile(object, reconcile, context),
                 move |_, error: &E, _| {
                     Action::requeue(if error.is_conflict() { RETRY_CONFLICT_AFTER } else { self.retry_after })
                 },
                 context,
             )
-            // Failed rounds are logged where they fail.
+            // Failed reconciles are logged where they fail.
             .for_each(|_| ready(()));
         tokio::select! {
             () = shutdown => {}
-            () = rounds => {}
+            () = reconciles => {}
         }
     }
 
-    async fn run_round<K, E, F>(
+    async fn run_reconcile<K, E, F>(
         self,
         object: Arc<K>,
         reconcile: fn(Arc<K>, Arc<Context>) -> F,
@@ -86,7 +86,7 @@ impl ControlLoop {
     ) -> Result<Action, E>
     where
         K: Resource<DynamicType = ()>,
-        E: RoundError,
+        E: ReconcileFailure,
         F: Future<Output = Result<Action, E>>,
     {
         // Of the highest level: also where only errors are logged, they say what they are of.
@@ -103,7 +103,7 @@ impl ControlLoop {
         let started = Instant::now();
         let result = reconcile(object, Arc::clone(&context)).instrument(span.clone()).await;
         let failure = result.as_ref().err().filter(|error| !error.is_conflict());
-        context.metrics.reconciled(self.name, started.elapsed(), failure.map(RoundError::stage));
+        context.metrics.reconciled(self.name, started.elapsed(), failure.map(ReconcileFailure::stage));
         if let Some(error) = failure {
             let (kind, error) = (K::kind(&()), error_chain(error));
             span.in_scope(|| tracing::warn!(controller = self.name, error, "failed to reconcile a {kind}"));

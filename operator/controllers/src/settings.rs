@@ -16,7 +16,7 @@ pub type ImageMap = BTreeMap<u32, String>;
 /// The same as `poolerImage` of the chart.
 const POOLER_IMAGE: &str = "ghcr.io/cloudnative-pg/pgbouncer:1.26.2";
 
-/// A round mostly waits for the API server, so these are more than there are processors.
+/// A reconcile mostly waits for the API server, so these are more than there are processors.
 pub const ROUNDS_AT_ONCE: u16 = 64;
 
 /// Flags of `pgherd operator`.
@@ -43,7 +43,7 @@ pub struct OperatorArgs {
     /// Leave user and groups of pods to the cluster, as OpenShift wants it.
     #[arg(long)]
     pub assigned_ids: bool,
-    /// How many rounds run at the same time in each lane. A benchmark lowers it, to let a small fleet stand for a large one.
+    /// How many reconciles run at the same time in each lane. A benchmark lowers it, to let a small fleet stand for a large one.
     #[arg(long, hide = true, default_value_t = ROUNDS_AT_ONCE, value_parser = clap::value_parser!(u16).range(1..))]
     pub rounds_at_once: u16,
 }
@@ -65,7 +65,7 @@ pub struct Settings {
     pub leader_lease: String,
     /// Users and groups of pods are left to the cluster.
     pub assigned_ids: bool,
-    /// How many rounds run at the same time in each lane.
+    /// How many reconciles run at the same time in each lane.
     pub rounds_at_once: u16,
     /// The domain of the cluster's names, such as `cluster.local`.
     pub cluster_domain: String,

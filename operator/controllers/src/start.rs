@@ -28,7 +28,7 @@ use crate::{
 
 /// How long a reconcile that has begun may go on after the signal. After a forced deletion the kubelet kills within two seconds, and the
 /// Lease must be released by then. The next leader goes on from the register.
-const LAST_ROUNDS: Duration = Duration::from_millis(500);
+const LAST_RECONCILES: Duration = Duration::from_millis(500);
 
 /// Starts the watches. There is one context for each namespace, or one for all of them.
 pub fn start_contexts(
@@ -102,7 +102,7 @@ async fn run_until_stopped(context: Arc<Context>, stop: watch::Receiver<bool>) {
     };
     tokio::select! {
         () = controllers => {}
-        () = shutdown().then(|()| sleep(LAST_ROUNDS)) => tracing::warn!("stopping in the middle of a reconcile"),
+        () = shutdown().then(|()| sleep(LAST_RECONCILES)) => tracing::warn!("stopping in the middle of a reconcile"),
     }
 }
 

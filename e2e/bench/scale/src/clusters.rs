@@ -23,7 +23,7 @@ use crate::{
     fleet::{Cluster, Fleet, IN_A_NAMESPACE, INSTANCES, Seen},
 };
 
-/// Clusters that are not Ready cost a round a second, so more at a time would only take longer.
+/// Clusters that are not Ready cost a reconcile a second, so more at a time would only take longer.
 const MADE_AT_ONCE: usize = 20;
 /// Without it the API server takes a value that the operator does not know, as a newer version could write it.
 const KNOWN_VALUES: &str =

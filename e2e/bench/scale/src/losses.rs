@@ -13,7 +13,7 @@ use crate::{
     stand_in::database::{Database, Loss},
 };
 
-/// Between two losses. No divisor of a second, so that they meet every phase of rounds and renewals.
+/// Between two losses. No divisor of a second, so that they meet every phase of reconciles and renewals.
 const APART: Duration = Duration::from_millis(530);
 
 /// Counted from the loss.

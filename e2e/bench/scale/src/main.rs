@@ -56,7 +56,7 @@ struct Args {
     /// Primaries that are lost in each way. Without it: one for each cluster, from 3 to 100.
     #[arg(long)]
     losses: Option<usize>,
-    /// The operator's rounds in each lane. With an eighth of them, an eighth of the clusters fill the lanes as a whole fleet does.
+    /// The operator's reconciles in each lane. With an eighth of them, an eighth of the clusters fill the lanes as a whole fleet does.
     #[arg(long)]
     rounds_at_once: Option<u16>,
     /// What a slow API server adds to each answer.

@@ -59,7 +59,7 @@ impl Operator {
             .args(["operator", "--image=localhost/pgherd:dev", "--leader-lease", LEADER_LEASE, "--postgres-images"])
             .arg(state.join("images.yaml"))
             .arg(format!("--listen=127.0.0.1:{}", 8080 + number))
-            .args(fleet.args.rounds_at_once.map(|rounds| format!("--rounds-at-once={rounds}")))
+            .args(fleet.args.rounds_at_once.map(|reconciles| format!("--rounds-at-once={reconciles}")))
             .env("KUBECONFIG", state.join(kubeconfig))
             .env("POD_NAME", format!("operator-{number}"))
             .envs([("POD_NAMESPACE", "default"), ("RUST_LOG", "info")])

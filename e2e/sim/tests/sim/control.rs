@@ -254,7 +254,7 @@ fn read_config(world: &World) -> Option<InstanceConfig> {
     serde_json::from_str(map["data"]["instance.json"].as_str()?).ok()
 }
 
-/// Writes the pod's status, if the API server can be reached; if not, the next round does. `running` is the number of
+/// Writes the pod's status, if the API server can be reached; if not, the next iteration does. `running` is the number of
 /// restarts.
 fn show(world: &World, instance: &Instance, ordinal: u32, running: Option<u32>) {
     let (node, name) = (node_of(ordinal), &instance.pod);
@@ -291,7 +291,7 @@ async fn watch_over(
     restarts: u32,
 ) -> bool {
     let mut ending_since = None;
-    let mut round = 0_u32;
+    let mut iteration = 0_u32;
     loop {
         sleep(Duration::from_millis(250)).await;
         if world.is_stopping() {
@@ -307,9 +307,9 @@ async fn watch_over(
             return ending;
         }
         show(world, instance, ordinal, Some(restarts));
-        round += 1;
+        iteration += 1;
         if reaches
-            && round.is_multiple_of(8)
+            && iteration.is_multiple_of(8)
             && let Some(now) = read_config(world)
             && **config.borrow() != now
         {

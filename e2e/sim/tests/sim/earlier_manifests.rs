@@ -138,7 +138,7 @@ pub(crate) async fn recreate(world: &Arc<World>, way: Way, spec: &Value) {
     world.api.edit(|objects| objects.create(key(CLUSTERS, "shop"), cluster, &second()));
 }
 
-/// Deletes what a deleted cluster owns. A round of the operator that was under way may still create such objects.
+/// Deletes what a deleted cluster owns. A reconcile of the operator that was under way may still create such objects.
 async fn collect_garbage(world: Arc<World>, owner: Value) {
     for round in 0..20 {
         let owned = list_owned(&world, &owner);

@@ -258,7 +258,7 @@ fn regressions() -> Vec<Scenario> {
     vec![
         // PostgreSQL hung within a minute of its start, and the Lease was renewed all the same.
         scenario(17, Mode::Off, vec![halted, planned(Fault::Conflicts, 11_269, 6_096)]),
-        // The label that a round had set was not removed by the switchover that the same round began: two primaries by label.
+        // The label that a reconcile had set was not removed by the switchover that the same reconcile began: two primaries by label.
         Scenario {
             acks: 2,
             ..scenario(

@@ -56,7 +56,7 @@ fn keep_pods(world: &Arc<World>, set: &Value) {
     for name in (0..replicas).map(|ordinal| format!("shop-{ordinal}")) {
         match pods.iter().find(|(known, ..)| *known == name) {
             None if create_claims(world, templates, &name) => create_pod(world, set, templates, &name),
-            // The real one tries to add the volume to the pod, is refused, and ends its round.
+            // The real one tries to add the volume to the pod, is refused, and ends its reconcile.
             Some((_, claims, _)) if *claims < templates.len() => return,
             Some((_, _, true)) => _ = create_claims(world, templates, &name),
             _ => {}

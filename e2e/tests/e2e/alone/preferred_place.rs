@@ -22,7 +22,7 @@ use crate::{
 };
 
 const PLACED: &str = "PrimaryPlaced";
-/// Longer than the wait after one failure, and the pause between two rounds of an idle cluster.
+/// Longer than the wait after one failure, and the pause between two reconciles of an idle cluster.
 const WATCHED_FOR: Duration = Duration::from_secs(60);
 
 #[tokio::test]

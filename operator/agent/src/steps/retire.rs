@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// One attempt holds up a failover for this long, should the retirement be withdrawn.
-const ROUND: Duration = Duration::from_secs(20);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
 
 pub async fn retire(agent: &Agent, register: &Register) -> Result<(), StepError> {
     agent.board.set_phase(Phase::Stopped, "the cluster is retired; archiving the last WAL");
@@ -46,6 +46,6 @@ async fn archive_and_read_token(agent: &Agent, register: &Register) -> Result<Ha
     let history = observe_history(&agent.layout.pgdata, control.timeline);
     // In a new pod no server has shown the history yet, and it says whose archive this is.
     agent.board.update(|status| status.history = Some(history.clone()));
-    Box::pin(bring_rest(agent, (history, token.begin()), control.segment_bytes, true, ROUND)).await?;
+    Box::pin(bring_rest(agent, (history, token.begin()), control.segment_bytes, true, ATTEMPT_TIMEOUT)).await?;
     Ok(token)
 }

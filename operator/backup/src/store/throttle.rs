@@ -28,7 +28,7 @@ struct State {
     running: usize,
     /// None while the store takes whatever comes.
     limit: Option<usize>,
-    round: Round,
+    generation: LimitGeneration,
     /// Good answers since the limit was changed.
     served: usize,
     /// The store has refused everything since the limit was lowered. That is an outage, which says nothing about the right limit.
@@ -37,7 +37,7 @@ struct State {
 
 /// Changes when the limit is lowered. The refusals of requests that were sent before have been answered by that.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Round(u64);
+pub(super) struct LimitGeneration(u64);
 
 /// A request that runs.
 #[derive(Debug)]
@@ -65,15 +65,15 @@ impl Throttle {
         has_room
     }
 
-    pub(super) fn round(&self) -> Round {
-        self.state().round
+    pub(super) fn generation(&self) -> LimitGeneration {
+        self.state().generation
     }
 
-    /// Takes the HTTP status of the answer to a request that was sent in `round`.
-    pub(super) fn observe(&self, round: Round, status: u16) {
+    /// Takes the HTTP status of the answer to a request that was sent in `generation`.
+    pub(super) fn observe(&self, generation: LimitGeneration, status: u16) {
         let mut state = self.state();
         match status {
-            429 | 503 if round == state.round && !state.is_down => state.narrow(),
+            429 | 503 if generation == state.generation && !state.is_down => state.narrow(),
             429 | 500.. => {}
             _ => state.widen(),
         }
@@ -91,7 +91,8 @@ impl State {
         if self.limit.is_none() {
             tracing::warn!(requests = limit, "the object store asks to slow down, so it gets fewer requests at a time");
         }
-        (self.limit, self.round, self.served, self.is_down) = (Some(limit), Round(self.round.0 + 1), 0, true);
+        (self.limit, self.generation, self.served, self.is_down) =
+            (Some(limit), LimitGeneration(self.generation.0 + 1), 0, true);
     }
 
     fn widen(&mut self) {
@@ -126,18 +127,18 @@ mod tests {
     #[tokio::test]
     async fn the_refusals_of_one_round_halve_the_limit_once_and_good_answers_raise_it_again() {
         let throttle = Throttle::default();
-        let (_turns, first) = (run(&throttle, 32).await, throttle.round());
+        let (_turns, first) = (run(&throttle, 32).await, throttle.generation());
         for status in [503, 200, 503, 429] {
             throttle.observe(first, status);
         }
         assert_eq!(throttle.state().limit, Some(16));
         for _ in 0..10 {
-            throttle.observe(throttle.round(), 429);
+            throttle.observe(throttle.generation(), 429);
         }
         assert_eq!(throttle.state().limit, Some(8), "an outage does not lower it further");
-        (0..8 + 9).for_each(|_| throttle.observe(throttle.round(), 404));
+        (0..8 + 9).for_each(|_| throttle.observe(throttle.generation(), 404));
         assert_eq!(throttle.state().limit, Some(10));
-        (0..10_000).for_each(|_| throttle.observe(throttle.round(), 200));
+        (0..10_000).for_each(|_| throttle.observe(throttle.generation(), 200));
         assert_eq!(throttle.state().limit, None);
     }
 
@@ -145,7 +146,7 @@ mod tests {
     async fn a_request_waits_for_room_unless_it_is_in_a_hurry() {
         let throttle = Throttle::default();
         let mut turns = run(&throttle, 8).await;
-        throttle.observe(throttle.round(), 503);
+        throttle.observe(throttle.generation(), 503);
         let mut waiting = Box::pin(throttle.enter(Duration::MAX));
         turns.truncate(4);
         assert!((&mut waiting).now_or_never().is_none());

@@ -48,13 +48,13 @@ impl HttpConnector for Watched {
                 move |body| SdkBody::from_body_1_x(Counted { body, rest: Bytes::new(), pieces: Arc::clone(&pieces) });
             *request.body_mut() = request.take_body().map(count);
         }
-        let (throttle, round) = (Arc::clone(&self.throttle), self.throttle.round());
+        let (throttle, generation) = (Arc::clone(&self.throttle), self.throttle.generation());
         let mut call = Box::pin(self.connector.call(request));
         HttpConnectorFuture::new(async move {
             let mut watchdog = Watchdog::new(Instant::now());
             while !watchdog.has_stalled(Limits::USUAL.attempt, Instant::now()) {
                 if let Ok(answer) = timeout(LOOK_EVERY, &mut call).await {
-                    return answer.inspect(|answer| throttle.observe(round, answer.status().as_u16()));
+                    return answer.inspect(|answer| throttle.observe(generation, answer.status().as_u16()));
                 }
                 watchdog.observe(Some(pieces.load(Ordering::Relaxed)), Instant::now());
             }

@@ -23,7 +23,7 @@ use pgherd_crds::{
 use super::{
     error::BackupError,
     observe::find_completed_at,
-    round::Round,
+    reconcile_state::BackupReconcile,
     status::apply_status,
     verdict::{build_judged, find_verdict, has_reason, is_open},
 };
@@ -53,8 +53,8 @@ pub(super) fn is_announced(backup: &Backup) -> bool {
     })
 }
 
-impl Round<'_> {
-    /// The round of a complete Backup.
+impl BackupReconcile<'_> {
+    /// The reconcile of a complete Backup.
     pub(super) async fn judge(&self) -> Result<Action, BackupError> {
         let Some(status) = self.backup.status.as_ref().filter(|status| is_open(status)) else {
             return Ok(Action::await_change());

@@ -1,6 +1,6 @@
 //! Errors of the Backup controller. What a user can do something about is a condition, not an error.
 
-use crate::{control_loop::RoundError, job::create::JobError};
+use crate::{control_loop::ReconcileFailure, job::create::JobError};
 
 /// A step that failed; the reconciliation is repeated.
 #[derive(Debug, thiserror::Error)]
@@ -31,7 +31,7 @@ pub enum BackupError {
     PatchStatus(#[source] kube::Error),
 }
 
-impl RoundError for BackupError {
+impl ReconcileFailure for BackupError {
     fn stage(&self) -> &'static str {
         match self {
             Self::Incomplete(_) | Self::ListBackups(_) | Self::ListJobs(_) | Self::ReadSecret { .. } => "observe",

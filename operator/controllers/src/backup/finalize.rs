@@ -13,7 +13,7 @@ use super::{
     deletion::{DeletionFacts, DeletionStep, FINALIZER, decide_deletion, decide_end},
     error::BackupError,
     observe::{Observed, find_completed_at, observe},
-    round::{Round, WATCH_JOB, positive},
+    reconcile_state::{BackupReconcile, WATCH_JOB, positive},
     status::{Report, is_good},
 };
 use crate::{
@@ -36,14 +36,14 @@ pub(super) fn wants_deletion(backup: &Backup) -> bool {
     backup.spec.deletion_policy == Some(DeletionPolicy::Delete)
 }
 
-impl Round<'_> {
+impl BackupReconcile<'_> {
     /// Adds or removes the finalizer; the patch comes back as a change.
     pub(super) async fn set_finalizer(&self, wanted: bool) -> Result<Action, BackupError> {
         let set = set_finalizer(self.context, self.backup, FINALIZER, wanted).await;
         set.map(|()| Action::await_change()).map_err(BackupError::PatchStatus)
     }
 
-    /// One round of a Backup that is being deleted, and has the finalizer or is still under way.
+    /// One reconcile of a Backup that is being deleted, and has the finalizer or is still under way.
     pub(super) async fn finalize(&self) -> Result<Action, BackupError> {
         let observed = observe(self.context, self.backup, &self.namespace, &self.uid).await?;
         let last = observed.facts.attempts.last().map(|attempt| &attempt.state);

@@ -1,4 +1,4 @@
-//! All reads of one round of a Backup, as data for [`super::decide`]. Unreachable pods and absent objects are data.
+//! All reads of one reconcile of a Backup, as data for [`super::decide`]. Unreachable pods and absent objects are data.
 
 use jiff::Timestamp;
 use k8s_openapi::api::{
@@ -37,7 +37,7 @@ use crate::{
     },
 };
 
-/// What a round sees.
+/// What a reconcile sees.
 pub struct Observed {
     /// What the decision is made on.
     pub facts: BackupFacts,

@@ -1,4 +1,4 @@
-//! One round of a Backup: observe -> decide -> build -> apply -> status.
+//! One reconcile of a Backup: observe -> decide -> build -> apply -> status.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::{
     error::BackupError,
     finalize::wants_deletion,
     observe::{is_unfinished, observe},
-    round::{Round, WATCH_JOB, WATCH_START},
+    reconcile_state::{BackupReconcile, WATCH_JOB, WATCH_START},
     status::{ASKING, Report, apply_status},
 };
 use crate::{
@@ -35,45 +35,45 @@ pub async fn reconcile(backup: Arc<Watched<Backup>>, context: Arc<Context>) -> R
     }
     let namespace = backup.namespace().ok_or(BackupError::Incomplete("namespace"))?;
     let uid = backup.uid().ok_or(BackupError::Incomplete("UID"))?;
-    let round = Round { context: &context, backup: &backup, namespace, uid, now: context.clock.now() };
+    let reconcile = BackupReconcile { context: &context, backup: &backup, namespace, uid, now: context.clock.now() };
     if deleting {
-        return round.finalize().await;
+        return reconcile.finalize().await;
     }
     if wanted != there {
-        return round.set_finalizer(wanted).await;
+        return reconcile.set_finalizer(wanted).await;
     }
-    if let Some(action) = round.keep_result().await? {
+    if let Some(action) = reconcile.keep_result().await? {
         return Ok(action);
     }
     if is_announced(&backup) {
-        return round.judge().await;
+        return reconcile.judge().await;
     }
-    let observed = observe(&context, &backup, &round.namespace, &round.uid).await?;
-    match decide(&observed.facts, round.now.wall) {
-        Decision::Wait(wait) => round.wait(&wait).await,
-        Decision::Start { attempt, source_pod } => round.start(&observed, attempt, &source_pod).await,
+    let observed = observe(&context, &backup, &reconcile.namespace, &reconcile.uid).await?;
+    match decide(&observed.facts, reconcile.now.wall) {
+        Decision::Wait(wait) => reconcile.wait(&wait).await,
+        Decision::Start { attempt, source_pod } => reconcile.start(&observed, attempt, &source_pod).await,
         Decision::Run { source_pod, trouble } => {
             if let Some(action) =
-                round.end_stalled(observed.facts.attempts.last().map_or(1, |last| last.number)).await?
+                reconcile.end_stalled(observed.facts.attempts.last().map_or(1, |last| last.number)).await?
             {
                 return Ok(action);
             }
             let report = Report::Running { source_pod: &source_pod, trouble: trouble.as_deref() };
-            round.publish(&report).await?;
+            reconcile.publish(&report).await?;
             if trouble.is_some() {
-                delete_outdated_jobs(&context, &round.namespace, &backup.spec.cluster_ref.name).await;
+                delete_outdated_jobs(&context, &reconcile.namespace, &backup.spec.cluster_ref.name).await;
             }
             let is_new = trouble.is_none() && observed.facts.phase == BackupPhase::Pending;
             Ok(Action::requeue(if is_new { WATCH_START } else { WATCH_JOB }))
         }
-        Decision::Complete(summary) => round.announce(&Report::Completed(&summary)).await,
-        Decision::Fail(failure) => round.fail(&failure).await,
-        Decision::Announce => round.announce(&Report::Archive(None, ASKING)).await,
+        Decision::Complete(summary) => reconcile.announce(&Report::Completed(&summary)).await,
+        Decision::Fail(failure) => reconcile.fail(&failure).await,
+        Decision::Announce => reconcile.announce(&Report::Archive(None, ASKING)).await,
         Decision::Idle => Ok(Action::await_change()),
     }
 }
 
-impl Round<'_> {
+impl BackupReconcile<'_> {
     /// Says that the backup is complete. The patch comes back as a change, and with it the next step.
     async fn announce(&self, report: &Report<'_>) -> Result<Action, BackupError> {
         let status = self.build(report);

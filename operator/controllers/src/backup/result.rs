@@ -7,7 +7,7 @@ use pgherd_crds::{Backup, BackupStatus, Reason, names::keys, v1alpha1::backup::B
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{error::BackupError, round::Round, status::apply_status};
+use super::{error::BackupError, reconcile_state::BackupReconcile, status::apply_status};
 use crate::job_api::backup::outcome::BackupFailure;
 
 /// Velero's label on everything that it restores.
@@ -61,8 +61,8 @@ fn decide_step(backup: &Backup) -> Option<Step> {
     }
 }
 
-impl Round<'_> {
-    /// None if annotation and status agree. Else the round ends here, and the patch comes back as a change.
+impl BackupReconcile<'_> {
+    /// None if annotation and status agree. Else the reconcile ends here, and the patch comes back as a change.
     pub(super) async fn keep_result(&self) -> Result<Option<Action>, BackupError> {
         match decide_step(self.backup) {
             None => return Ok(None),

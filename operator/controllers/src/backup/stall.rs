@@ -10,7 +10,7 @@ use kube::{
 };
 use pgherd_crds::{BackupStatus, Reason};
 
-use super::{build::render_job_name, error::BackupError, round::Round};
+use super::{build::render_job_name, error::BackupError, reconcile_state::BackupReconcile};
 use crate::{job_api::backup::outcome::BackupFailure, kubernetes::owner::is_controlled_by};
 
 const STALL_HOURS: i64 = 48;
@@ -23,7 +23,7 @@ fn has_stalled(job: &Job, status: Option<&BackupStatus>, now: Timestamp) -> bool
     advanced_at.is_some_and(|at| now.duration_since(at) >= SignedDuration::from_hours(STALL_HOURS))
 }
 
-impl Round<'_> {
+impl BackupReconcile<'_> {
     /// Ends the running attempt and fails the Backup if the attempt has stalled. None if it may go on.
     pub(super) async fn end_stalled(&self, attempt: u32) -> Result<Option<Action>, BackupError> {
         let name = render_job_name(&self.backup.name_any(), attempt);

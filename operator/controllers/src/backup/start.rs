@@ -19,7 +19,7 @@ use super::{
     error::BackupError,
     identity::observe_wrong_identity,
     observe::Observed,
-    round::{Round, WATCH_JOB, WATCH_START},
+    reconcile_state::{BackupReconcile, WATCH_JOB, WATCH_START},
     status::{Report, is_good},
 };
 use crate::{
@@ -33,7 +33,7 @@ use crate::{
 /// After Kubernetes refused the account or the Job.
 const TRY_AGAIN: SignedDuration = SignedDuration::from_secs(15);
 
-impl Round<'_> {
+impl BackupReconcile<'_> {
     /// What the Job is told of an incremental backup, if one is wanted: nothing is to be built on a backup that turned out bad.
     fn find_incremental(&self) -> Option<IncrementalConfig> {
         let wanted = self.backup.spec.incremental.as_ref()?;

@@ -1,6 +1,6 @@
 //! Errors of the BackupSchedule controller. What a user can do something about is a condition, not an error.
 
-use crate::{control_loop::RoundError, maintenance::MaintenanceError};
+use crate::{control_loop::ReconcileFailure, maintenance::MaintenanceError};
 
 /// A step that failed; the reconciliation is repeated.
 #[derive(Debug, thiserror::Error)]
@@ -22,7 +22,7 @@ pub enum ScheduleControllerError {
     PatchStatus(#[source] kube::Error),
 }
 
-impl RoundError for ScheduleControllerError {
+impl ReconcileFailure for ScheduleControllerError {
     fn stage(&self) -> &'static str {
         match self {
             Self::Incomplete(_) => "observe",

@@ -1,4 +1,4 @@
-//! What a round of a BackupSchedule sees, from the stores alone. They may lag: a run is named after its time, so
+//! What a reconcile of a BackupSchedule sees, from the stores alone. They may lag: a run is named after its time, so
 //! that it can't be made twice, and Backups of one cluster wait for each other in any case.
 
 use jiff::{SignedDuration, Timestamp};

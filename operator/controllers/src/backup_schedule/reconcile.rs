@@ -1,4 +1,4 @@
-//! One round of a BackupSchedule: observe -> decide -> build -> apply -> status.
+//! One reconcile of a BackupSchedule: observe -> decide -> build -> apply -> status.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ use super::{
 use crate::{
     context::Context,
     kubernetes::{owner::controller_reference, watched::Watched},
-    maintenance::{Maintenance, ScheduleRound, StoreTarget, delete_backup, maintain},
+    maintenance::{Maintenance, ScheduleReconcile, StoreTarget, delete_backup, maintain},
 };
 
 /// A timer may be this far ahead of the wall clock, which can be set; then it is looked again.
@@ -48,7 +48,7 @@ pub async fn reconcile(
     if let Some(scheduled) = plan.create {
         create_backup(&context, &schedule, &namespace, scheduled, plan.missed).await?;
     }
-    let round = ScheduleRound {
+    let reconcile = ScheduleReconcile {
         context: &context,
         namespace: &namespace,
         schedule: &schedule,
@@ -59,7 +59,7 @@ pub async fn reconcile(
         now,
     };
     // What goes wrong here must not keep the status from being told, nor backups from being made.
-    let (maintenance, failed) = match maintain(&round).await {
+    let (maintenance, failed) = match maintain(&reconcile).await {
         Ok(maintenance) => (maintenance, None),
         Err(error) => (Maintenance::published(&schedule.status.clone().unwrap_or_default()), Some(error)),
     };
@@ -136,7 +136,7 @@ async fn create_backup(
             context.recorder.publish(&schedule.object_ref(&()), EventType::Normal, "BackupCreated", "Schedule", &note);
             Ok(())
         }
-        // Made in an earlier round whose status patch was lost, or not seen yet.
+        // Made in an earlier reconcile whose status patch was lost, or not seen yet.
         Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
         Err(source) => Err(ScheduleControllerError::CreateBackup { name, source }),
     }

@@ -45,7 +45,8 @@ impl MigrationBook {
         }
     }
 
-    /// Names of those in the namespace; some may be gone. `all` clusters are searched once, since a source's first round can precede its target's.
+    /// Names of those in the namespace; some may be gone. `all` clusters are searched once, since a source's first
+    /// reconcile can precede its target's.
     pub(crate) fn targets(&self, namespace: &str, all: impl FnOnce() -> Vec<Arc<PostgresCluster>>) -> BTreeSet<String> {
         self.searched.get_or_init(|| all().iter().for_each(|cluster| self.note_target(cluster)));
         let targets = self.clusters.collect(|known| known.target.clone()).into_iter();

@@ -142,7 +142,7 @@ impl RolesBook {
         self.read(uid, |known| known.undos.clone()).as_ref() == undos
     }
 
-    /// Has the next round ask the agent.
+    /// Has the next reconcile ask the agent.
     pub fn ask_again(&self, uid: &str) {
         self.update(uid, |known| known.asked = None);
     }

@@ -1,4 +1,4 @@
-//! Makes Jobs. Two rounds that mean the same run give its Job the same name, and so it is made once.
+//! Makes Jobs. Two reconciles that mean the same run give its Job the same name, and so it is made once.
 
 use k8s_openapi::{api::batch::v1::Job, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use kube::{ResourceExt, api::PostParams};

@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     context::Context,
-    control_loop::{ControlLoop, RoundError},
+    control_loop::{ControlLoop, ReconcileFailure},
     kubernetes::{answers::is_gone_or_changed, connection::watch_config, watched::Watched},
 };
 
@@ -27,7 +27,7 @@ const LOOK_AGAIN: Duration = Duration::from_secs(10);
 /// What others may take to end by themselves, in seconds.
 const TIMEOUT_SECONDS: i64 = 60;
 
-impl RoundError for kube::Error {
+impl ReconcileFailure for kube::Error {
     fn stage(&self) -> &'static str {
         "apply"
     }

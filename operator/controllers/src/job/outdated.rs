@@ -51,7 +51,7 @@ fn has_never_run(job: &Job, pods: &[Arc<Pod>]) -> bool {
     !has_ended && !has_unseen_pod && !pods.iter().any(has_node)
 }
 
-/// Controllers call this in each round in which their Job can't start. So a failure is tried again, and the status already shows the Job.
+/// Controllers call this in each reconcile in which their Job can't start. So a failure is tried again, and the status already shows the Job.
 pub async fn delete_outdated_jobs(context: &Context, namespace: &str, cluster: &str) {
     let Some(present) = context.stores.clusters.get(namespace, cluster) else { return };
     let schedules = context.stores.schedules.of_cluster(namespace, cluster);

@@ -146,8 +146,8 @@ pub trait AgentTransport: Send + Sync {
     ) -> BoxFuture<'a, Result<(StatusCode, Bytes), String>>;
 }
 
-/// The clients of all clusters, by the cluster's UID: each cluster has its own CA, and keeps its connections from round
-/// to round.
+/// The clients of all clusters, by the cluster's UID: each cluster has its own CA, and keeps its connections from one
+/// reconcile to the next.
 #[derive(Default)]
 pub struct AgentClients {
     by_cluster: std::sync::Mutex<BTreeMap<String, (OperatorIdentity, Arc<AgentClient>)>>,

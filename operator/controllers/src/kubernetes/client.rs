@@ -1,5 +1,5 @@
 //! The controllers' only way to ask or change the API server, with one method for each verb. Every request has a timeout, and every
-//! write is counted. A request that fails is left to the next round, unless the server asks for a pause before a write.
+//! write is counted. A request that fails is left to the next reconcile, unless the server asks for a pause before a write.
 //!
 //! The methods only choose the URL. The rest is compiled once for all kinds, and an answer is decoded only if the caller reads it.
 

@@ -108,25 +108,25 @@ mod tests {
         Client::new(tower::service_fn(serve), "web")
     }
 
-    /// The clock is simulated, so only timers can delay a round.
+    /// The clock is simulated, so only timers can delay a reconcile.
     #[tokio::test(start_paused = true)]
     async fn a_failing_watch_delays_no_other_trigger() {
         let (wake, woken) = mpsc::unbounded();
         let (stores, _watches) = Stores::start(&refuse_watches(), &Scope::of(&[]).remove(0));
-        let rounds = stores.cluster_feed.control().reconcile_on(woken).run(
+        let reconciles = stores.cluster_feed.control().reconcile_on(woken).run(
             |_, _| ready(Ok::<_, Infallible>(Action::await_change())),
             |_, _, _| Action::await_change(),
             Arc::new(()),
         );
-        let (done, mut rounds_done) = mpsc::unbounded();
-        tokio::spawn(rounds.filter_map(|round| ready(round.ok())).map(Ok).forward(done));
-        rounds_done.next().await.unwrap();
+        let (done, mut reconciles_done) = mpsc::unbounded();
+        tokio::spawn(reconciles.filter_map(|reconcile| ready(reconcile.ok())).map(Ok).forward(done));
+        reconciles_done.next().await.unwrap();
         let mut seconds = interval(Duration::from_secs(1));
         for _ in 0..20 {
             seconds.tick().await;
             let asked = Instant::now();
             wake.unbounded_send(ObjectRef::new("shop").within("web")).unwrap();
-            rounds_done.next().await.unwrap();
+            reconciles_done.next().await.unwrap();
             assert!(asked.elapsed() < Duration::from_millis(100), "delayed by {:?}", asked.elapsed());
         }
     }

@@ -28,7 +28,7 @@ pub async fn connect() -> Result<Client, Box<dyn std::error::Error>> {
     config.read_timeout = Some(READ);
     // Else the time that a connection lay idle would count against the next answer on it.
     config.reset_reader_on_write = true;
-    // kube would repeat a request for minutes, and the next failover would wait for that round.
+    // kube would repeat a request for minutes, and the next failover would wait for that reconcile.
     config.default_retry = false;
     Ok(Client::try_from(config)?)
 }

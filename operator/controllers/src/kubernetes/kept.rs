@@ -1,6 +1,6 @@
 //! The objects of one kind as a watch has shown them, found by name or by cluster.
 //!
-//! kube's own store can only be searched from end to end, which each round of each cluster would do. It also keeps every object
+//! kube's own store can only be searched from end to end, which each reconcile of each cluster would do. It also keeps every object
 //! as its Rust type: a StatefulSet takes ten times its JSON.
 
 use std::{
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 use super::decode::Decode;
 
-/// So many objects stay parsed: a round reads the same ones several times.
+/// So many objects stay parsed: a reconcile reads the same ones several times.
 const PARSED: usize = 32;
 
 /// What can be kept.

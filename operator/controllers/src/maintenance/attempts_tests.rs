@@ -1,4 +1,4 @@
-//! How many Jobs a schedule starts over weeks. Each round reads the schedule from JSON, as an operator does that has just started.
+//! How many Jobs a schedule starts over weeks. Each reconcile reads the schedule from JSON, as an operator does that has just started.
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::backup::record::BackupLocation;
@@ -67,7 +67,7 @@ impl Stage {
     fn run_until(&mut self, end: i64, outcome: &Value) -> Vec<i64> {
         let mut starts = Vec::new();
         while self.minute < end {
-            if self.run_round(outcome) {
+            if self.run_reconcile(outcome) {
                 starts.push(self.minute);
                 self.last_start = Some(self.minute);
             }
@@ -78,7 +78,7 @@ impl Stage {
         starts
     }
 
-    fn run_round(&mut self, outcome: &Value) -> bool {
+    fn run_reconcile(&mut self, outcome: &Value) -> bool {
         let schedule: BackupSchedule = from_value(self.schedule.clone()).unwrap();
         let backup = format!("b{}", self.minute / self.backup_every);
         let restore = json!({

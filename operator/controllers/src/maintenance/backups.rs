@@ -8,7 +8,7 @@ use kube::{
 };
 use pgherd_crds::{Backup, names::keys};
 
-use super::{MaintenanceError, ScheduleRound, StoreTarget};
+use super::{MaintenanceError, ScheduleReconcile, StoreTarget};
 use crate::{
     backup::status::{NO_RECORD, Report, apply_status, build_status},
     context::Context,
@@ -41,29 +41,32 @@ pub enum Finding {
 }
 
 /// Has the Backups follow what was found.
-pub(super) async fn update_backups(round: &ScheduleRound<'_>, finding: &Finding) -> Result<(), MaintenanceError> {
+pub(super) async fn update_backups(
+    reconcile: &ScheduleReconcile<'_>,
+    finding: &Finding,
+) -> Result<(), MaintenanceError> {
     match finding {
         Finding::Gone { ids, deleted } => {
-            let Some(target) = &round.target else { return Ok(()) };
-            mark_descendants(round, target, ids).await?;
+            let Some(target) = &reconcile.target else { return Ok(()) };
+            mark_descendants(reconcile, target, ids).await?;
             let is_gone = |backup: &Backup| target.id_of(backup).is_some_and(|id| ids.iter().any(|gone| gone == id));
             for backup in target.backups.iter().filter(|backup| is_gone(backup)) {
                 let is_deleted = deleted.iter().any(|id| target.id_of(backup) == Some(id));
-                if !is_deleted && target.would_keep(backup, round.now) {
+                if !is_deleted && target.would_keep(backup, reconcile.now) {
                     // The object stays, because it is the only evidence of the loss.
-                    mark_backup(round, backup, &Report::Gone(NO_RECORD)).await?;
+                    mark_backup(reconcile, backup, &Report::Gone(NO_RECORD)).await?;
                 } else {
-                    remove_backup(round, backup).await?;
+                    remove_backup(reconcile, backup).await?;
                 }
             }
         }
         Finding::Good { config, summary, at } => {
-            mark_verified(round, config, &Report::Verified(summary, *at)).await?;
+            mark_verified(reconcile, config, &Report::Verified(summary, *at)).await?;
         }
         Finding::Bad { config, failure } => {
-            mark_verified(round, config, &Report::NotVerified(failure)).await?;
-            if let Some(target) = round.target.as_ref().filter(|_| failure.unusable) {
-                mark_descendants(round, target, std::slice::from_ref(&config.location.backup_id)).await?;
+            mark_verified(reconcile, config, &Report::NotVerified(failure)).await?;
+            if let Some(target) = reconcile.target.as_ref().filter(|_| failure.unusable) {
+                mark_descendants(reconcile, target, std::slice::from_ref(&config.location.backup_id)).await?;
             }
         }
     }
@@ -72,53 +75,53 @@ pub(super) async fn update_backups(round: &ScheduleRound<'_>, finding: &Finding)
 
 /// What holds the changes since unusable backups is not restorable either.
 async fn mark_descendants(
-    round: &ScheduleRound<'_>,
+    reconcile: &ScheduleReconcile<'_>,
     target: &StoreTarget,
     ids: &[String],
 ) -> Result<(), MaintenanceError> {
     for (backup, parent) in target.list_descendants(ids) {
-        mark_backup(round, backup, &Report::Orphaned(parent)).await?;
+        mark_backup(reconcile, backup, &Report::Orphaned(parent)).await?;
     }
     Ok(())
 }
 
 /// A Backup without data goes if a schedule or pgherd itself made it; otherwise its status says that it cannot be restored any more.
-async fn remove_backup(round: &ScheduleRound<'_>, backup: &Backup) -> Result<(), MaintenanceError> {
+async fn remove_backup(reconcile: &ScheduleReconcile<'_>, backup: &Backup) -> Result<(), MaintenanceError> {
     let name = backup.name_any();
-    if (backup.labels().contains_key(keys::SCHEDULE) || is_extra(backup)) && !round.pinned.contains(&name) {
-        return delete_backup(round.context, round.namespace, backup).await;
+    if (backup.labels().contains_key(keys::SCHEDULE) || is_extra(backup)) && !reconcile.pinned.contains(&name) {
+        return delete_backup(reconcile.context, reconcile.namespace, backup).await;
     }
     // The stores may lag: what is written is built on what there is.
-    let Some(fresh) = round.context.stores.backups.get(round.namespace, &name) else { return Ok(()) };
-    if mark_backup(round, &fresh, &Report::Pruned).await? {
+    let Some(fresh) = reconcile.context.stores.backups.get(reconcile.namespace, &name) else { return Ok(()) };
+    if mark_backup(reconcile, &fresh, &Report::Pruned).await? {
         let note = "its data is not in the store any more";
-        round.context.recorder.publish(&fresh.object_ref(&()), EventType::Warning, "Pruned", "Retention", note);
+        reconcile.context.recorder.publish(&fresh.object_ref(&()), EventType::Warning, "Pruned", "Retention", note);
     }
     Ok(())
 }
 
 async fn mark_verified(
-    round: &ScheduleRound<'_>,
+    reconcile: &ScheduleReconcile<'_>,
     config: &VerifyJobConfig,
     report: &Report<'_>,
 ) -> Result<(), MaintenanceError> {
-    let backup = round.context.stores.backups.get(round.namespace, &config.backup);
+    let backup = reconcile.context.stores.backups.get(reconcile.namespace, &config.backup);
     // Another one may have its name by now.
     if let Some(backup) = backup.filter(|backup| backup.uid().as_ref() == Some(&config.backup_uid)) {
-        mark_backup(round, &backup, report).await?;
+        mark_backup(reconcile, &backup, report).await?;
     }
     Ok(())
 }
 
 /// Writes the report into the object's status; true if that was news.
 async fn mark_backup(
-    round: &ScheduleRound<'_>,
+    reconcile: &ScheduleReconcile<'_>,
     backup: &Backup,
     report: &Report<'_>,
 ) -> Result<bool, MaintenanceError> {
     let old = backup.status.clone().unwrap_or_default();
-    let status = build_status(&old, report, backup.metadata.generation, round.now);
-    let written = apply_status(round.context, backup, &status).await;
+    let status = build_status(&old, report, backup.metadata.generation, reconcile.now);
+    let written = apply_status(reconcile.context, backup, &status).await;
     written.map_err(|source| MaintenanceError::UpdateBackup { name: backup.name_any(), source: Box::new(source) })
 }
 

@@ -6,7 +6,7 @@ use pgherd_core::stored_time::believe;
 use pgherd_crds::Reason;
 use serde::de::DeserializeOwned;
 
-use super::{ScheduleRound, StoreTarget, attempts::MAX_ATTEMPTS, backups::Finding};
+use super::{ScheduleReconcile, StoreTarget, attempts::MAX_ATTEMPTS, backups::Finding};
 use crate::{
     condition::Draft,
     job::{
@@ -55,7 +55,7 @@ pub trait Task {
     /// The Job of a run; none where its subject is gone.
     fn build_job(
         &self,
-        round: &ScheduleRound<'_>,
+        reconcile: &ScheduleReconcile<'_>,
         target: &StoreTarget,
         name: String,
         subject: &str,

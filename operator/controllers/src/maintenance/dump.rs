@@ -12,7 +12,7 @@ use pgherd_crds::{
 };
 
 use super::{
-    ScheduleRound, StoreTarget,
+    ScheduleReconcile, StoreTarget,
     attempts::{Retry, judge_run},
     decide::{Conclusion, LastRun, Task, later},
     verification::{build_restore_job, parse_every},
@@ -96,14 +96,14 @@ impl Task for DumpTask {
 
     fn build_job(
         &self,
-        round: &ScheduleRound<'_>,
+        reconcile: &ScheduleReconcile<'_>,
         target: &StoreTarget,
         name: String,
         subject: &str,
     ) -> Result<Option<Job>, JobError> {
         let Dump { databases, keep_last, .. } = self.wanted.clone();
-        let order = DumpOrder { schedule: round.owner.name.clone(), databases, keep_last };
-        build_restore_job(round, target, (Self::KIND, name), subject, |restore| DumpJobConfig { restore, order })
+        let order = DumpOrder { schedule: reconcile.owner.name.clone(), databases, keep_last };
+        build_restore_job(reconcile, target, (Self::KIND, name), subject, |restore| DumpJobConfig { restore, order })
     }
 
     fn conclude(

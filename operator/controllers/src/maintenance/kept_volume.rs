@@ -3,28 +3,29 @@
 use k8s_openapi::api::{batch::v1::Job, storage::v1::StorageClass};
 use kube::Resource;
 
-use super::{ScheduleRound, verification_job::find_scratch_claim};
+use super::{ScheduleReconcile, verification_job::find_scratch_claim};
 use crate::{
     kubernetes::events::EventType,
     pod::claims::{VolumeKind, is_of_kind},
     telemetry::error_chain,
 };
 
-pub(super) async fn warn_of_kept_volume(round: &ScheduleRound<'_>, job: &Job) {
+pub(super) async fn warn_of_kept_volume(reconcile: &ScheduleReconcile<'_>, job: &Job) {
     let Some(scratch) = find_scratch_claim(job) else { return };
     // Without a class it gets the default, as the instances' claims did.
-    let claims = round.context.stores.claims.of_cluster(round.namespace, &round.schedule.spec.cluster_ref.name);
+    let claims =
+        reconcile.context.stores.claims.of_cluster(reconcile.namespace, &reconcile.schedule.spec.cluster_ref.name);
     let mut of_data = claims.iter().filter(|claim| is_of_kind(claim, VolumeKind::Data));
     let default = of_data.find_map(|claim| claim.spec.as_ref()?.storage_class_name.as_ref());
     let Some(name) = scratch.spec.storage_class_name.as_ref().or(default) else { return };
-    match round.context.client.get::<StorageClass>("", name).await {
+    match reconcile.context.client.get::<StorageClass>("", name).await {
         Ok(Some(class)) if class.reclaim_policy.as_deref() == Some("Retain") => {
             let note = format!(
                 "each test restore leaves an emptied volume behind, because the StorageClass {name} has reclaimPolicy: Retain. Set \
                  spec.verify.storageClassName to a class that deletes its volumes"
             );
-            let about = round.schedule.object_ref(&());
-            round.context.recorder.publish(&about, EventType::Warning, "ScratchVolumeKept", "Verify", &note);
+            let about = reconcile.schedule.object_ref(&());
+            reconcile.context.recorder.publish(&about, EventType::Warning, "ScratchVolumeKept", "Verify", &note);
         }
         Ok(_) => {}
         // An operator for only some namespaces may not read classes.

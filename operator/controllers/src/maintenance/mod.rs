@@ -61,7 +61,7 @@ const WATCH_RUN: SignedDuration = SignedDuration::from_secs(15);
 /// The same right after it was begun: what keeps its pod from starting shows then.
 const WATCH_START: SignedDuration = SignedDuration::from_secs(3);
 
-/// Why a round of maintenance failed.
+/// Why a reconcile of maintenance failed.
 #[derive(Debug, thiserror::Error)]
 pub enum MaintenanceError {
     #[error(transparent)]
@@ -92,8 +92,8 @@ impl MaintenanceError {
     }
 }
 
-/// What maintenance depends on in a round of a schedule.
-pub struct ScheduleRound<'a> {
+/// What maintenance depends on in a reconcile of a schedule.
+pub struct ScheduleReconcile<'a> {
     pub context: &'a Context,
     pub namespace: &'a str,
     pub schedule: &'a BackupSchedule,
@@ -108,7 +108,7 @@ pub struct ScheduleRound<'a> {
     pub now: Timestamp,
 }
 
-/// What a round has to say of maintenance.
+/// What a reconcile has to say of maintenance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Maintenance {
     pub retention: Option<RetentionStatus>,
@@ -165,21 +165,22 @@ pub(crate) fn list_invalid_settings(schedule: &BackupSchedule) -> impl Iterator<
     .flatten()
 }
 
-/// One round of all tasks.
-pub async fn maintain(round: &ScheduleRound<'_>) -> Result<Maintenance, MaintenanceError> {
-    let old = round.schedule.status.clone().unwrap_or_default();
-    let target = round.target.as_ref();
-    let verification = VerificationTask::of(round.schedule, target, round.now);
-    let (verification, of_verification) = run_task(round, verification, old.verification, &old.conditions).await?;
-    let retention = RetentionTask::of(round.schedule, target);
-    let (retention, of_retention) = run_task(round, retention, old.retention, &old.conditions).await?;
-    let (dump, of_dump) = run_task(round, DumpTask::of(round.schedule, target), old.dump, &old.conditions).await?;
+/// One reconcile of all tasks.
+pub async fn maintain(reconcile: &ScheduleReconcile<'_>) -> Result<Maintenance, MaintenanceError> {
+    let old = reconcile.schedule.status.clone().unwrap_or_default();
+    let target = reconcile.target.as_ref();
+    let verification = VerificationTask::of(reconcile.schedule, target, reconcile.now);
+    let (verification, of_verification) = run_task(reconcile, verification, old.verification, &old.conditions).await?;
+    let retention = RetentionTask::of(reconcile.schedule, target);
+    let (retention, of_retention) = run_task(reconcile, retention, old.retention, &old.conditions).await?;
+    let (dump, of_dump) =
+        run_task(reconcile, DumpTask::of(reconcile.schedule, target), old.dump, &old.conditions).await?;
     Ok(Maintenance { retention, verification, dump, progress: vec![of_verification, of_retention, of_dump] })
 }
 
-/// One round of a task that the user wants: starts its Job, or takes in how that ended.
+/// One reconcile of a task that the user wants: starts its Job, or takes in how that ended.
 async fn run_task<T: Task>(
-    round: &ScheduleRound<'_>,
+    reconcile: &ScheduleReconcile<'_>,
     task: Result<Option<T>, String>,
     status: Option<T::Status>,
     conditions: &[Condition],
@@ -190,26 +191,28 @@ async fn run_task<T: Task>(
         Err(problem) => return Ok((status, Progress::refused::<T>(T::INVALID, problem))),
     };
     let status = status.map(|_| task.published());
-    let label = (keys::SCHEDULE, round.owner.name.as_str());
-    let cluster = (round.namespace, round.schedule.spec.cluster_ref.name.as_str());
-    let run = observe_last_run(round.context, T::KIND, cluster, &round.owner.uid, label, task.last_run().job).await?;
+    let label = (keys::SCHEDULE, reconcile.owner.name.as_str());
+    let cluster = (reconcile.namespace, reconcile.schedule.spec.cluster_ref.name.as_str());
+    let run =
+        observe_last_run(reconcile.context, T::KIND, cluster, &reconcile.owner.uid, label, task.last_run().job).await?;
     let published = Progress::published::<T>(conditions);
-    let look_after = |pause| Some(later(round.now, pause));
-    let is_paused = round.is_paused || round.target.as_ref().is_some_and(|target| !target.permits::<T>());
-    Ok(match decide(&task, is_paused, run.as_ref(), round.now) {
+    let look_after = |pause| Some(later(reconcile.now, pause));
+    let is_paused = reconcile.is_paused || reconcile.target.as_ref().is_some_and(|target| !target.permits::<T>());
+    Ok(match decide(&task, is_paused, run.as_ref(), reconcile.now) {
         Step::Idle(again) => (status, Progress { again, ..published }),
         Step::Wait(trouble) => {
             if trouble.is_some() {
-                delete_outdated_jobs(round.context, round.namespace, &round.schedule.spec.cluster_ref.name).await;
+                delete_outdated_jobs(reconcile.context, reconcile.namespace, &reconcile.schedule.spec.cluster_ref.name)
+                    .await;
             }
             let progress = trouble.map_or(published, |trouble| Progress::refused::<T>(Reason::JobNotStarting, trouble));
             (status, Progress { again: look_after(WATCH_RUN), ..progress })
         }
         Step::Start { subject, run } => {
-            let name = render_job_name(&round.owner.name, T::LETTER, &format!("{} {run}", round.owner.uid));
-            if let Some(target) = &round.target
-                && let Some(job) = task.build_job(round, target, name, &subject)?
-                && let Err(error) = start_job(round, note_generation(job, round.schedule)).await
+            let name = render_job_name(&reconcile.owner.name, T::LETTER, &format!("{} {run}", reconcile.owner.uid));
+            if let Some(target) = &reconcile.target
+                && let Some(job) = task.build_job(reconcile, target, name, &subject)?
+                && let Err(error) = start_job(reconcile, note_generation(job, reconcile.schedule)).await
             {
                 return Ok((
                     status,
@@ -223,7 +226,7 @@ async fn run_task<T: Task>(
         }
         Step::Conclude(conclusion) => {
             if let Some(finding) = &conclusion.finding {
-                update_backups(round, finding).await?;
+                update_backups(reconcile, finding).await?;
             }
             let (condition, is_news) = (Some(conclusion.condition), conclusion.is_news);
             (Some(conclusion.status), Progress { condition, is_news, again: look_after(WATCH_RUN) })
@@ -231,8 +234,8 @@ async fn run_task<T: Task>(
     })
 }
 
-async fn start_job(round: &ScheduleRound<'_>, job: Job) -> Result<(), JobError> {
-    create_job(round.context, &job).await?;
-    warn_of_kept_volume(round, &job).await;
+async fn start_job(reconcile: &ScheduleReconcile<'_>, job: Job) -> Result<(), JobError> {
+    create_job(reconcile.context, &job).await?;
+    warn_of_kept_volume(reconcile, &job).await;
     Ok(())
 }

@@ -22,7 +22,7 @@ use pgherd_crds::{
 };
 
 use super::{
-    ScheduleRound, StoreTarget,
+    ScheduleReconcile, StoreTarget,
     backups::Finding,
     decide::{Conclusion, LastRun, Task, later, parse_reason, parse_time, pause_after},
 };
@@ -137,31 +137,31 @@ impl Task for RetentionTask {
 
     fn build_job(
         &self,
-        round: &ScheduleRound<'_>,
+        reconcile: &ScheduleReconcile<'_>,
         target: &StoreTarget,
         name: String,
         subject: &str,
     ) -> Result<Option<Job>, JobError> {
-        let schedule = round.owner.name.as_str();
+        let schedule = reconcile.owner.name.as_str();
         let config = PruneJobConfig {
             location: target.location.clone(),
             origin: target.cluster.status.as_ref().and_then(|status| status.origin.clone()),
             policy: Some(self.policy.into()),
-            pinned: target.list_named(round.pinned).into_iter().chain(self.last_passed.clone()).collect(),
+            pinned: target.list_named(reconcile.pinned).into_iter().chain(self.last_passed.clone()).collect(),
             doomed: Vec::new(),
             damaged: target.list_damaged(),
-            known: target.list_expected(round.now),
-            schedule: Some(target.describe_schedule(schedule, round.pinned)),
+            known: target.list_expected(reconcile.now),
+            schedule: Some(target.describe_schedule(schedule, reconcile.pinned)),
             ran_for: subject.to_owned(),
         };
         let job = NewJob {
             kind: Self::KIND,
             name,
-            owner: round.owner.clone(),
+            owner: reconcile.owner.clone(),
             labels: vec![(keys::SCHEDULE, schedule)],
             cluster: &target.cluster,
             config: &config,
-            image: &round.context.settings.image,
+            image: &reconcile.context.settings.image,
         };
         build_store_job(&job, &target.store).map(Some)
     }

@@ -16,7 +16,7 @@ use pgherd_crds::{
 use serde::Serialize;
 
 use super::{
-    ScheduleRound, StoreTarget,
+    ScheduleReconcile, StoreTarget,
     attempts::{Retry, judge_run},
     backups::Finding,
     decide::{Conclusion, LastRun, Task, later, parse_reason, parse_time, pause_after},
@@ -138,16 +138,16 @@ impl Task for VerificationTask {
 
     fn build_job(
         &self,
-        round: &ScheduleRound<'_>,
+        reconcile: &ScheduleReconcile<'_>,
         target: &StoreTarget,
         name: String,
         subject: &str,
     ) -> Result<Option<Job>, JobError> {
-        let Some(verify) = &round.schedule.spec.verify else {
-            return build_read_back_job(round, target, name, subject);
+        let Some(verify) = &reconcile.schedule.spec.verify else {
+            return build_read_back_job(reconcile, target, name, subject);
         };
         let (database, statements) = (verify.database.clone(), verify.sql.clone().unwrap_or_default());
-        build_restore_job(round, target, (Self::KIND, name), subject, |restore| VerifyJobConfig {
+        build_restore_job(reconcile, target, (Self::KIND, name), subject, |restore| VerifyJobConfig {
             database,
             statements,
             ..restore
@@ -214,7 +214,7 @@ impl Task for VerificationTask {
 
 /// The Job that restores the Backup called `subject`, and starts PostgreSQL on it. None if that Backup is gone.
 pub(super) fn build_restore_job<Config: Serialize>(
-    round: &ScheduleRound<'_>,
+    reconcile: &ScheduleReconcile<'_>,
     target: &StoreTarget,
     (kind, name): (JobKind, String),
     subject: &str,
@@ -224,16 +224,16 @@ pub(super) fn build_restore_job<Config: Serialize>(
     let image = cluster.status.as_ref().and_then(|status| Some(status.effective.as_ref()?.image.clone()));
     let (Some((backup, config)), Some(image)) = (configure_job(target, subject), image) else { return Ok(None) };
     let config = configure(config);
-    let labels = vec![(keys::SCHEDULE, round.owner.name.as_str())];
-    let job = NewJob { kind, name, owner: round.owner.clone(), labels, cluster, config: &config, image: &image };
+    let labels = vec![(keys::SCHEDULE, reconcile.owner.name.as_str())];
+    let job = NewJob { kind, name, owner: reconcile.owner.clone(), labels, cluster, config: &config, image: &image };
     let (verify, bytes) =
-        (round.schedule.spec.verify.as_ref(), target.estimate_restore(backup, find_largest_claim(round)));
-    build_verification_job(&job, &target.store, &round.context.settings.image, verify, bytes).map(Some)
+        (reconcile.schedule.spec.verify.as_ref(), target.estimate_restore(backup, find_largest_claim(reconcile)));
+    build_verification_job(&job, &target.store, &reconcile.context.settings.image, verify, bytes).map(Some)
 }
 
 /// The Job that reads the Backup called `subject`, and writes nothing. It needs neither a volume nor PostgreSQL.
 fn build_read_back_job(
-    round: &ScheduleRound<'_>,
+    reconcile: &ScheduleReconcile<'_>,
     target: &StoreTarget,
     name: String,
     subject: &str,
@@ -242,11 +242,11 @@ fn build_read_back_job(
     let job = NewJob {
         kind: READ_BACK,
         name,
-        owner: round.owner.clone(),
-        labels: vec![(keys::SCHEDULE, round.owner.name.as_str())],
+        owner: reconcile.owner.clone(),
+        labels: vec![(keys::SCHEDULE, reconcile.owner.name.as_str())],
         cluster: &target.cluster,
         config: &VerifyJobConfig { only_reads: true, ..config },
-        image: &round.context.settings.image,
+        image: &reconcile.context.settings.image,
     };
     build_reading_job(&job, &target.store).map(Some)
 }
@@ -270,8 +270,9 @@ fn configure_job<'a>(target: &'a StoreTarget, subject: &str) -> Option<(&'a Back
 }
 
 /// Bytes of the cluster's largest volume, which may have grown beyond the spec.
-fn find_largest_claim(round: &ScheduleRound<'_>) -> u64 {
-    let claims = round.context.stores.claims.of_cluster(round.namespace, &round.schedule.spec.cluster_ref.name);
+fn find_largest_claim(reconcile: &ScheduleReconcile<'_>) -> u64 {
+    let claims =
+        reconcile.context.stores.claims.of_cluster(reconcile.namespace, &reconcile.schedule.spec.cluster_ref.name);
     let sizes = claims.iter().filter_map(|claim| claim.status.as_ref()?.capacity.as_ref()?.get("storage"));
     sizes.filter_map(|size| parse_bytes(&size.0).ok()).max().unwrap_or_default()
 }

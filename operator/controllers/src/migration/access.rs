@@ -11,7 +11,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{PostgresCluster, names, v1alpha1::postgres_cluster::MigrationStatus};
 
-use super::{MigrationRoundError, login::make_login};
+use super::{MigrationReconcileError, login::make_login};
 use crate::{
     context::Context,
     declared_roles::ConnectionSecret,
@@ -32,7 +32,7 @@ pub(super) async fn find_access(
     context: &Context,
     cluster: &PostgresCluster,
     from: &MigrationStatus,
-) -> Result<Result<Accesses, String>, MigrationRoundError> {
+) -> Result<Result<Accesses, String>, MigrationReconcileError> {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     // One password for both servers, in the Secret of this cluster.
     let secret = names::migration_secret(&name);
@@ -72,7 +72,7 @@ pub(super) async fn add_passwords(
     context: &Context,
     cluster: &PostgresCluster,
     roles: &mut [WantedRole],
-) -> Result<(), MigrationRoundError> {
+) -> Result<(), MigrationReconcileError> {
     let declared = list_declared(context, cluster);
     for role in roles {
         if let Some(declared) = declared.get(&role.name).filter(|declared| declared.password_secret.is_some()) {
@@ -109,11 +109,9 @@ async fn read(
     context: &Context,
     namespace: &str,
     name: &str,
-) -> Result<BTreeMap<String, ByteString>, MigrationRoundError> {
-    let found = context.client.get::<Secret>(namespace, name).await.map_err(|source| MigrationRoundError::Request {
-        verb: "read the Secret",
-        name: name.to_owned(),
-        source: Box::new(source),
+) -> Result<BTreeMap<String, ByteString>, MigrationReconcileError> {
+    let found = context.client.get::<Secret>(namespace, name).await.map_err(|source| {
+        MigrationReconcileError::Request { verb: "read the Secret", name: name.to_owned(), source: Box::new(source) }
     })?;
     Ok(found.and_then(|secret| secret.data).unwrap_or_default())
 }

@@ -12,7 +12,7 @@ use pgherd_crds::{
 };
 use serde_json::json;
 
-use super::{MigrationRoundError, find_roles};
+use super::{MigrationReconcileError, find_roles};
 use crate::{connection_secret::asks_for_pooler, context::Context};
 
 /// A sentence on the roles of the cluster `source` whose Secrets lead to its poolers. Those stay with the source.
@@ -47,7 +47,7 @@ pub(super) async fn lead(
     context: &Context,
     cluster: &PostgresCluster,
     status: &MigrationStatus,
-) -> Result<(), MigrationRoundError> {
+) -> Result<(), MigrationReconcileError> {
     let Some(source) = &status.cluster else { return Ok(()) };
     let (own, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let comes_here = matches!(status.phase, MigrationPhase::Leading | MigrationPhase::Completed);
@@ -65,7 +65,7 @@ pub(super) async fn lead(
             "spec": {"selector": {keys::CLUSTER: target}},
         });
         let patched = context.client.merge::<Service>(&namespace, &name, patch).await;
-        patched.map_err(|source| MigrationRoundError::Request {
+        patched.map_err(|source| MigrationReconcileError::Request {
             verb: "lead the Service",
             name: name.clone(),
             source: Box::new(source),

@@ -8,7 +8,7 @@ use kube::{Resource, ResourceExt, runtime::controller::Action};
 use pgherd_core::postgres::roles::{MIGRATION_ROLE, RoleAttributes, RolesRequest, WantedRole};
 use pgherd_crds::{PostgresCluster, v1alpha1::postgres_cluster::MigrationStatus};
 
-use super::{MigrationRoundError, choose_goal};
+use super::{MigrationReconcileError, choose_goal};
 use crate::{
     context::{Context, roles::Verdict},
     declared_roles::{ConnectionSecret, Declared},
@@ -39,7 +39,7 @@ pub(super) async fn make_login(
     cluster: &PostgresCluster,
     password_secret: Option<String>,
     secrets: Vec<ConnectionSecret>,
-) -> Result<Result<(), String>, MigrationRoundError> {
+) -> Result<Result<(), String>, MigrationReconcileError> {
     let mut declared = Declared { password_secret, secrets, ..declare() };
     declared.wanted.attributes.valid_until = Some(choose_expiry(context.clock.now().wall));
     let why = match keep_roles(context, cluster, Asker::Cluster(&key(cluster)), vec![declared], RolesRequest::default())
@@ -52,7 +52,7 @@ pub(super) async fn make_login(
 }
 
 /// Drops the login unless a migration needs it, and says when to look again.
-pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> Result<Action, MigrationRoundError> {
+pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> Result<Action, MigrationReconcileError> {
     let again = Ok(Action::requeue(LOOK_AGAIN));
     let part = find_greatest_part(context, cluster);
     let is_declared = cluster.spec.roles.iter().flatten().any(|role| role.name == MIGRATION_ROLE);

@@ -24,7 +24,7 @@ use pgherd_crds::{
 pub use self::login::takes_part_in_migration;
 use self::{access::find_access, login::take_back, request::build_request};
 use super::{
-    control_loop::{ControlLoop, RoundError},
+    control_loop::{ControlLoop, ReconcileFailure},
     lifecycle::{ControllerTask, permit},
     postgres_cluster::decide::changes::turn::is_waiting,
     roles::keep::RolesError,
@@ -49,7 +49,7 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
 
 /// A step that failed; it is tried again.
 #[derive(Debug, thiserror::Error)]
-enum MigrationRoundError {
+enum MigrationReconcileError {
     #[error("failed to make or drop the role by which the servers reach each other")]
     Roles(#[from] RolesError),
     #[error("failed to {verb} {name}")]
@@ -61,7 +61,7 @@ enum MigrationRoundError {
     },
 }
 
-impl RoundError for MigrationRoundError {
+impl ReconcileFailure for MigrationReconcileError {
     fn stage(&self) -> &'static str {
         match self {
             Self::Roles(_) => "execute",
@@ -73,7 +73,7 @@ impl RoundError for MigrationRoundError {
 async fn reconcile(
     cluster: Arc<Watched<PostgresCluster>>,
     context: Arc<Context>,
-) -> Result<Action, MigrationRoundError> {
+) -> Result<Action, MigrationReconcileError> {
     let Some(cluster) = cluster.whole() else { return Ok(Action::await_change()) };
     let uid = cluster.uid().unwrap_or_default();
     context.migrations.note_target(cluster);
@@ -116,7 +116,7 @@ async fn reconcile(
         }
     }
     if status.phase.is_over() {
-        // What fails here is tried again in each cluster's own rounds.
+        // What fails here is tried again in each cluster's own reconciles.
         let namespace = cluster.namespace().unwrap_or_default();
         let source = status.cluster.as_ref().and_then(|name| context.stores.clusters.get(&namespace, name));
         if let Some(source) = source {
@@ -127,7 +127,7 @@ async fn reconcile(
     Ok(Action::requeue(if is_settled { LOOK_AGAIN } else { SOON }))
 }
 
-/// The cluster's own controller says in the status which change runs. A change of the status starts a round here.
+/// The cluster's own controller says in the status which change runs. A change of the status starts a reconcile here.
 fn has_turn(cluster: &PostgresCluster) -> bool {
     let current = cluster.status.as_ref().filter(|status| status.observed_generation == cluster.metadata.generation);
     current.is_some_and(|status| !is_waiting(status, Change::Migration))
@@ -151,7 +151,7 @@ async fn advance(
     cluster: &PostgresCluster,
     goal: MigrationGoal,
     known: &MigrationStatus,
-) -> Result<MigrationStatus, MigrationRoundError> {
+) -> Result<MigrationStatus, MigrationReconcileError> {
     let from = cluster.spec.migration.as_ref().map(|migration| &migration.from);
     let name = |reference: Option<&LocalReference>| reference.map(|found| found.name.clone());
     let named = MigrationStatus {

@@ -25,14 +25,14 @@ use super::job::{
 };
 use crate::{context::Context, telemetry::error_chain};
 
-const ROUND: Duration = Duration::from_secs(2);
+const RECONCILE_INTERVAL: Duration = Duration::from_secs(2);
 /// A Job that runs, or that could not be created, is looked at again after this many milliseconds. Each look costs a request.
 const WATCH_RUN_MS: u64 = 10_000;
 
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     // By the cluster's UID, the time before which it is left alone.
     let mut pauses: BTreeMap<String, u64> = BTreeMap::new();
-    let rounds = async {
+    let reconciles = async {
         loop {
             let clusters = context.stores.clusters.all();
             let now_ms = context.clock.now().monotonic_ms;
@@ -46,18 +46,18 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
                     pauses.insert(uid, now_ms + WATCH_RUN_MS);
                 }
             }
-            tokio::time::sleep(ROUND).await;
+            tokio::time::sleep(RECONCILE_INTERVAL).await;
         }
     };
     tokio::select! {
         () = shutdown => {}
-        () = rounds => {}
+        () = reconciles => {}
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pace {
-    /// It is looked at again in the next round, which costs no request.
+    /// It is looked at again in the next reconcile, which costs no request.
     Idle,
     /// It is looked at again after [`WATCH_RUN_MS`].
     Watch,

@@ -19,12 +19,12 @@ use self::decide::{Tries, decide, has_no_backup, is_failed_try};
 use super::maintenance::delete_backup;
 use crate::{automatic_schedule::AutomaticSchedule, context::Context, telemetry::error_chain};
 
-const ROUND: Duration = Duration::from_secs(2);
+const RECONCILE_INTERVAL: Duration = Duration::from_secs(2);
 
 pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
     // By the cluster's UID. A restart of the operator begins the pauses again.
     let mut memories: BTreeMap<Option<String>, (AutomaticSchedule, Tries)> = BTreeMap::new();
-    let rounds = async {
+    let reconciles = async {
         loop {
             let clusters = context.stores.clusters.all();
             let uids: BTreeSet<_> = clusters.iter().map(|cluster| &cluster.metadata.uid).collect();
@@ -35,12 +35,12 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
                     back_up(&context, cluster, tries).await;
                 }
             }
-            tokio::time::sleep(ROUND).await;
+            tokio::time::sleep(RECONCILE_INTERVAL).await;
         }
     };
     tokio::select! {
         () = shutdown => {}
-        () = rounds => {}
+        () = reconciles => {}
     }
 }
 

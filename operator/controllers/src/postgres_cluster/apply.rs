@@ -55,7 +55,7 @@ pub struct Applied {
     pub monitoring: Vec<ApplyProblem>,
     /// Other parts of the spec that can't be followed, or look mistyped. The instances serve all the same.
     pub warnings: Vec<ApplyProblem>,
-    /// Objects that were written in this round.
+    /// Objects that were written in this reconcile.
     pub writes: u32,
 }
 
@@ -67,7 +67,7 @@ impl Applied {
         Self { warnings: vec![ApplyProblem::new(Reason::ApplyFailed, message)], writes: 1, ..Self::default() }
     }
 
-    /// Adds what kept the round from changing role labels. It is only a warning while the Services select by name instead.
+    /// Adds what kept the reconcile from changing role labels. It is only a warning while the Services select by name instead.
     pub(super) fn note_routing(&mut self, executed: &Result<Option<Executed>, ExecuteError>) {
         match executed {
             Ok(Some(Executed { label_failure: Some(why), .. })) => {
@@ -116,48 +116,49 @@ pub async fn apply_resources(
     };
     let monitored = keep_monitoring(context, cluster, &mut memory.monitoring, now).await;
     let config_map = &monitored.fill_in(config_map);
-    let mut round = Round { context, applied: Applied { monitoring: monitored.problems, ..Applied::default() } };
+    let mut applying =
+        ApplyState { context, applied: Applied { monitoring: monitored.problems, ..Applied::default() } };
     let objects = &mut memory.objects;
-    round.note(applier.apply(&stores.accounts, account, objects).await);
-    round.note(applier.apply(&stores.roles, role, objects).await);
-    round.note(applier.apply(&stores.role_bindings, role_binding, objects).await);
-    round.note(applier.apply(&stores.config_maps, config_map, objects).await);
+    applying.note(applier.apply(&stores.accounts, account, objects).await);
+    applying.note(applier.apply(&stores.roles, role, objects).await);
+    applying.note(applier.apply(&stores.role_bindings, role_binding, objects).await);
+    applying.note(applier.apply(&stores.config_maps, config_map, objects).await);
     let claims = stores.claims.of_cluster(&cluster.namespace, &cluster.name);
-    round.applied.problems.extend(await_former(claims.iter().map(|claim| &**claim), &cluster.name, &cluster.uid));
-    let pods_can_run = round.applied.problems.is_empty();
+    applying.applied.problems.extend(await_former(claims.iter().map(|claim| &**claim), &cluster.name, &cluster.uid));
+    let pods_can_run = applying.applied.problems.is_empty();
     for service in services {
-        round.keep_service(&applier, service.clone(), objects).await;
+        applying.keep_service(&applier, service.clone(), objects).await;
     }
     for budget in budgets {
-        round.note(applier.apply(&stores.budgets, budget, objects).await);
+        applying.note(applier.apply(&stores.budgets, budget, objects).await);
     }
     for name in [names::pdb(&cluster.name), names::primary_pdb(&cluster.name)] {
         if budgets.iter().all(|budget| budget.name_any() != name) {
-            round.delete_own(&stores.budgets, cluster, &name).await;
+            applying.delete_own(&stores.budgets, cluster, &name).await;
         }
     }
     match network_policy {
-        Some(policy) => round.note(applier.apply(&stores.network_policies, policy, objects).await),
-        None => round.delete_own(&stores.network_policies, cluster, &names::network_policy(&cluster.name)).await,
+        Some(policy) => applying.note(applier.apply(&stores.network_policies, policy, objects).await),
+        None => applying.delete_own(&stores.network_policies, cluster, &names::network_policy(&cluster.name)).await,
     }
     for target in PoolerTarget::ALL {
         let wanted = poolers.iter().find(|pooler| pooler.target == target);
-        round.keep_pooler(&applier, cluster, target, wanted, objects).await;
+        applying.keep_pooler(&applier, cluster, target, wanted, objects).await;
     }
-    round.keep_relay(&applier, cluster, relay.as_ref(), relay_policy.as_ref(), objects).await;
+    applying.keep_relay(&applier, cluster, relay.as_ref(), relay_policy.as_ref(), objects).await;
     // A new cluster waits for everything: its names may be taken. Later a refused Service or pooler must not hold up a new image.
-    if round.applied.problems.is_empty() || (pods_can_run && cluster.status.system_id.is_some()) {
-        round.note(applier.apply(&stores.stateful_sets, stateful_set, objects).await);
+    if applying.applied.problems.is_empty() || (pods_can_run && cluster.status.system_id.is_some()) {
+        applying.note(applier.apply(&stores.stateful_sets, stateful_set, objects).await);
     }
-    round.applied
+    applying.applied
 }
 
-struct Round<'a> {
+struct ApplyState<'a> {
     context: &'a Context,
     applied: Applied,
 }
 
-impl Round<'_> {
+impl ApplyState<'_> {
     async fn keep_service(&mut self, applier: &Applier<'_>, mut service: Service, objects: &mut AppliedObjects) {
         let store = &self.context.stores.services;
         let live = store.get(&service.namespace().unwrap_or_default(), &service.name_any());
@@ -209,7 +210,7 @@ impl Round<'_> {
         let params = DeleteParams::background().preconditions(same_object);
         match self.context.client.delete::<K>(&cluster.namespace, name, &params).await {
             Ok(_) => {}
-            // The watch has not yet shown the deletion of the last round.
+            // The watch has not yet shown the deletion of the last reconcile.
             Err(kube::Error::Api(status)) if is_gone(&status) => {}
             Err(error) => {
                 let message = format!("failed to delete the {} {name}: {}", K::kind(&()), error_chain(&error));

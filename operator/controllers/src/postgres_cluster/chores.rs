@@ -1,7 +1,7 @@
-//! The small jobs that follow the main work of a round. Each one implements [`Chore`], and keeps what it must remember in its own type.
+//! The small jobs that follow the main work of a reconcile. Each one implements [`Chore`], and keeps what it must remember in its own type.
 //! To add one, give it a file in this folder, a field in [`Chores`], and a place in one of the two lists.
 //!
-//! A chore can't fail the round. It reports what went wrong, and the next round tries again.
+//! A chore can't fail the reconcile. It reports what went wrong, and the next reconcile tries again.
 
 mod claim_settings;
 mod deliver_config;
@@ -32,7 +32,7 @@ use self::{
 use super::{apply::Applied, decide::Memory, observe::Observed, validate::ValidatedCluster};
 use crate::{clock::Now, context::Context};
 
-/// What a round gives to its chores.
+/// What a reconcile gives to its chores.
 #[derive(Clone, Copy)]
 pub(super) struct ChoreInput<'a> {
     pub(super) context: &'a Context,
@@ -68,7 +68,7 @@ pub(super) struct Chores {
 }
 
 impl Chores {
-    /// Runs the chores in their order. `follows_spec` is true if this round has applied the spec's objects. It has not while the cluster
+    /// Runs the chores in their order. `follows_spec` is true if this reconcile has applied the spec's objects. It has not while the cluster
     /// is suspended or hibernated, or while its spec is invalid.
     pub(super) async fn run(&mut self, input: ChoreInput<'_>, follows_spec: bool, applied: &mut Applied) {
         let of_spec: [&mut dyn Chore; _] = [

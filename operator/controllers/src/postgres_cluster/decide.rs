@@ -1,4 +1,4 @@
-//! What is to be done in this round. Pure: everything follows from the register, from what answers now and from the
+//! What is to be done in this reconcile. Pure: everything follows from the register, from what answers now and from the
 //! memory of how long something has been so; therefore another replica of the operator can go on in the middle.
 //!
 //! Who is suspected and who is promoted is decided in `pgherd_core`; here it is put in order with the rest.
@@ -127,7 +127,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     stall::plan_stall(&input, lease, observation, &mut plan);
     changes::plan_behind_failover(&input, &mut memory.changes, &mut plan);
     retirement::plan_beginning(&input, memory, &mut plan);
-    // The status measures the time without writes from the last round that saw the primary serve.
+    // The status measures the time without writes from the last reconcile that saw the primary serve.
     let is_about_to_stop = view.primary().is_some() && observed.holder_pod().is_some_and(|pod| pod.terminating);
     if is_about_to_stop || settle::is_about_to_serve(&input) {
         plan.requeue_after_ms = plan.requeue_after_ms.min(POLL_MS / 5);
@@ -207,7 +207,7 @@ fn plan_wait(observed: &Observed, why: String, recheck_after_ms: Option<u64>, pl
     plan.note = Some(why);
     // Times count from when the register was read; asking who does not answer takes a while.
     let recheck = recheck_after_ms.map_or(POLL_MS, |after| after.saturating_sub(observed.asked_ms));
-    // A round in between must have ended when the one that matters is due.
+    // A reconcile in between must have ended when the one that matters is due.
     let between = recheck.saturating_sub(observed.asked_ms + SOONEST_MS);
     plan.requeue_after_ms = if recheck > POLL_MS { between } else { recheck }.clamp(SOONEST_MS, POLL_MS);
 }

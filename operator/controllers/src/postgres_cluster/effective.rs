@@ -1,6 +1,6 @@
 //! The spec in force, which is not always the one that the user wrote. Pure.
 //!
-//! | when | what a round follows |
+//! | when | what a reconcile follows |
 //! |---|---|
 //! | a rollout was stopped | the fields that the instances ran with before: [`put_back()`] |
 //! | the spec is invalid | a *stand-in*, which is the last valid spec with the user's present [`orders`]: [`decide_spec`] |
@@ -46,7 +46,7 @@ pub struct SpecFacts<'a> {
     pub last_valid: Option<&'a ValidatedCluster>,
 }
 
-/// The spec that a round follows.
+/// The spec that a reconcile follows.
 #[derive(Debug)]
 pub struct SpecInForce {
     pub cluster: ValidatedCluster,

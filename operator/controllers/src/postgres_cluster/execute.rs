@@ -1,5 +1,5 @@
 //! Carries out the plan: labels first, then at most one change of the register; a failover goes on here until its winner
-//! serves, as far as its bounds allow. Everything can be broken off at any point: the next round goes on from the
+//! serves, as far as its bounds allow. Everything can be broken off at any point: the next reconcile goes on from the
 //! register.
 
 mod changes;
@@ -50,7 +50,7 @@ use crate::{
     telemetry::error_chain,
 };
 
-/// After a change of the register the next round follows at once, in milliseconds.
+/// After a change of the register the next reconcile follows at once, in milliseconds.
 const AT_ONCE_MS: u64 = 100;
 /// A failover waits no longer than this for the Services, when it could not change the labels.
 const SERVICES_BOUND: Duration = Duration::from_secs(1);
@@ -83,7 +83,7 @@ pub struct Executed {
 }
 
 impl Executed {
-    /// Brings what was observed up to date: from then on it is the round's one truth.
+    /// Brings what was observed up to date: from then on it is the reconcile's one truth.
     pub fn renew(&self, observed: &mut Observed) {
         if self.register.is_some() {
             observed.register.clone_from(&self.register);
@@ -100,7 +100,7 @@ impl Executed {
     }
 }
 
-/// A step that failed. The next round decides anew.
+/// A step that failed. The next reconcile decides anew.
 #[derive(Debug, thiserror::Error)]
 pub enum ExecuteError {
     /// The Lease could not be read or written; whether it was written may be unknown.
@@ -127,22 +127,22 @@ pub enum ExecuteError {
     },
 }
 
-/// What the steps of one round share.
-pub(super) struct Round<'a> {
+/// What the steps of one reconcile share.
+pub(super) struct Execution<'a> {
     pub(super) context: &'a Context,
     pub(super) cluster: &'a ValidatedCluster,
     pub(super) observed: &'a Observed,
     pub(super) agents: Arc<AgentClient>,
     pub(super) done: Executed,
     unchanged: route::Unchanged,
-    /// The pins that this round has written, by Service. The watch may not show them yet.
+    /// The pins that this reconcile has written, by Service. The watch may not show them yet.
     selected: BTreeMap<String, Option<String>>,
 }
 
 /// Carries out the plan.
 ///
 /// # Errors
-/// If a write failed; the next round decides anew.
+/// If a write failed; the next reconcile decides anew.
 pub async fn execute(
     context: &Context,
     cluster: &ValidatedCluster,
@@ -160,14 +160,14 @@ pub async fn execute(
         ..Executed::default()
     };
     let (unchanged, selected) = (route::Unchanged::default(), BTreeMap::new());
-    let mut round = Round { context, cluster, observed, agents, done, unchanged, selected };
-    round.keep_pause(plan, memory.label_pause.as_ref());
-    let outcome = round.act(plan, memory).await;
-    round.note_pause(&outcome, &mut memory.label_pause);
-    outcome.map(|()| round.done)
+    let mut execution = Execution { context, cluster, observed, agents, done, unchanged, selected };
+    execution.keep_pause(plan, memory.label_pause.as_ref());
+    let outcome = execution.act(plan, memory).await;
+    execution.note_pause(&outcome, &mut memory.label_pause);
+    outcome.map(|()| execution.done)
 }
 
-impl Round<'_> {
+impl Execution<'_> {
     async fn act(&mut self, plan: &Plan, memory: &mut Memory) -> Result<(), ExecuteError> {
         let is_urgent = matches!(plan.action, Action::Failover(_) | Action::Change { kind: ChangeKind::Regrant, .. });
         if is_urgent {

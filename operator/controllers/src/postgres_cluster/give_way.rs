@@ -1,7 +1,7 @@
-//! Lets each part of a round that a failover does not need give way to it.
+//! Lets each part of a reconcile that a failover does not need give way to it.
 //!
-//! A request can wait many seconds for a webhook, and the next round can't begin meanwhile. After such a gap, the operator counts the
-//! primary's silence from zero (`MAX_GAP_MS`). If every round waited that long, a lost primary would never be replaced.
+//! A request can wait many seconds for a webhook, and the next reconcile can't begin meanwhile. After such a gap, the operator counts the
+//! primary's silence from zero (`MAX_GAP_MS`). If every reconcile waited that long, a lost primary would never be replaced.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::context::Context;
 
 /// A primary renews its Lease every two seconds.
 const LATE_AFTER: Duration = Duration::from_secs(3);
-/// A cluster that has had no primary for so long is not helped by quicker rounds. It may need the slow work instead.
+/// A cluster that has had no primary for so long is not helped by quicker reconciles. It may need the slow work instead.
 const HOPELESS_AFTER: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(100);
 /// So many failovers at once make a crowd.
@@ -26,18 +26,18 @@ pub(super) enum Work {
     Objects,
     /// No failover needs it.
     Aside,
-    /// It goes on without the round, so nothing is lost if the round stops waiting.
+    /// It goes on without the reconcile, so nothing is lost if the reconcile stops waiting.
     Background,
 }
 
 impl Work {
-    /// The work gets this much time in any case. With the pause between two rounds, these times must add up to less than `MAX_GAP_MS`.
+    /// The work gets this much time in any case. With the pause between two reconciles, these times must add up to less than `MAX_GAP_MS`.
     fn least(self) -> Duration {
         Duration::from_millis(if self == Self::Objects { 1_500 } else { 350 })
     }
 }
 
-/// None if the work was cancelled. The next round repeats it.
+/// None if the work was cancelled. The next reconcile repeats it.
 pub(super) async fn give_way_to_failover<T>(
     context: &Context,
     cluster: &ObjectReference,
@@ -101,7 +101,7 @@ mod tests {
     use super::{super::decide::POLL_MS, *};
 
     #[test]
-    fn a_round_in_which_every_request_hangs_does_not_lose_sight_of_the_primary() {
+    fn a_reconcile_in_which_every_request_hangs_does_not_lose_sight_of_the_primary() {
         // The claims, the Secrets and the answers to requests; a planned step and the objects; the status.
         let waits = 3 * Work::Aside.least() + 2 * Work::Objects.least() + Work::Background.least();
         assert!(waits + Duration::from_millis(POLL_MS) < Duration::from_millis(MAX_GAP_MS));

@@ -44,7 +44,7 @@ impl KeepError {
     }
 }
 
-/// The guard of one round.
+/// The guard of one reconcile.
 #[derive(Clone, Copy)]
 pub(super) struct Guard<'a> {
     pub(super) context: &'a Context,

@@ -1,8 +1,8 @@
-//! A cluster in which all is well is idle: its next round comes when something changes, not a second later. Watches show changes of its objects,
-//! and its agents say when they change. Silence shows as a renewal of the Lease, or an agent's heartbeat, that does not come. Commits that wait
-//! for a lost replica show as a change of the primary's status.
+//! A cluster in which all is well is idle: its next reconcile comes when something changes, not a second later. Watches show changes of
+//! its objects, and its agents say when they change. Silence shows as a renewal of the Lease, or an agent's heartbeat, that does not come.
+//! Commits that wait for a lost replica show as a change of the primary's status.
 //!
-//! This module decides nothing. A change that it misses waits for the round that comes twice a minute anyway, and costs no request.
+//! This module decides nothing. A change that it misses waits for the reconcile that comes twice a minute anyway, and costs no request.
 
 mod settled;
 
@@ -35,13 +35,13 @@ use crate::{
     },
 };
 
-/// A cluster has rounds for so many milliseconds after the last one that had something to do or to wait for.
+/// A cluster has reconciles for so many milliseconds after the last one that had something to do or to wait for.
 const AWAKE_MS: u64 = 5_000;
 /// The figures in metrics are renewed this often, in milliseconds.
 const LONGEST_MS: u64 = 30_000;
 const POLL: Duration = Duration::from_millis(POLL_MS);
 
-/// What a round found, and what has to stay so.
+/// What a reconcile found, and what has to stay so.
 #[derive(Debug)]
 pub struct Idle {
     /// None while the cluster is hibernated: nobody renews then.
@@ -103,7 +103,7 @@ impl Idle {
 
     async fn await_heartbeat(&self, client: &AgentClient, agent: &AgentAddress, known: u64) -> Result<(), ()> {
         let digest = client.await_change(agent, known).await.ok();
-        // The round asks again, and says what is wrong.
+        // The reconcile asks again, and says what is wrong.
         if digest == Some(known) { Ok(()) } else { Err(()) }
     }
 }
@@ -115,9 +115,9 @@ type Versions = (u64, Option<String>);
 #[derive(Debug, Default)]
 pub struct IdleMemory {
     awake_until_ms: u64,
-    /// What the last round began with.
+    /// What the last reconcile began with.
     began_with: Versions,
-    /// The same, and the agents' digests, if that round found the cluster settled.
+    /// The same, and the agents' digests, if that reconcile found the cluster settled.
     settled_with: Option<(Versions, Vec<u64>)>,
     wait: Option<IdleWait>,
 }
@@ -130,7 +130,7 @@ struct IdleWait {
 }
 
 impl IdleMemory {
-    /// Begins a round, and tells the other memories what was seen since the last one. If only time has passed, the watched register will do.
+    /// Begins a reconcile, and tells the other memories what was seen since the last one. If only time has passed, the watched register will do.
     pub fn wake(
         &mut self,
         context: &Context,
@@ -152,13 +152,13 @@ impl IdleMemory {
         (is_renewed && before == self.began_with && now_ms >= wait.until_ms).then(|| renewal.stored.clone())
     }
 
-    /// True unless this round and the one before it found the cluster settled, and the same.
-    pub fn note_round(&mut self, idle: Option<&Idle>) -> bool {
+    /// True unless this reconcile and the one before it found the cluster settled, and the same.
+    pub fn note_reconcile(&mut self, idle: Option<&Idle>) -> bool {
         let found = idle.map(|idle| (self.began_with.clone(), idle.agents.iter().map(|(_, digest)| *digest).collect()));
         std::mem::replace(&mut self.settled_with, found) != self.settled_with || idle.is_none()
     }
 
-    /// Ends a round. True if the cluster is idle: `wake` is called at a change, or soon after `until_ms` at the latest.
+    /// Ends a reconcile. True if the cluster is idle: `wake` is called at a change, or soon after `until_ms` at the latest.
     pub fn wait_if_idle(
         &mut self,
         context: &Arc<Context>,
@@ -180,7 +180,7 @@ impl IdleMemory {
         let (shown, changes) = (subscribe(context, cluster), self.began_with.0);
         let (context, kept) = (Arc::clone(context), Arc::clone(&idle));
         let task = tokio::spawn(async move {
-            // What changes all the time must not cause more rounds than a cluster has that is awake.
+            // What changes all the time must not cause more reconciles than a cluster has that is awake.
             let soonest = sleep(POLL);
             tokio::select! {
                 biased;
@@ -211,12 +211,12 @@ mod tests {
     }
 
     #[test]
-    fn only_a_round_that_finds_all_as_the_last_one_left_it_casts_no_doubt_on_the_secrets() {
+    fn only_a_reconcile_that_finds_all_as_the_last_one_left_it_casts_no_doubt_on_the_secrets() {
         let mut memory = IdleMemory::default();
         let digests = [Some(1), Some(1), Some(2), Some(2), None, None, Some(2), Some(2)];
-        let doubts = digests.map(|digest| memory.note_round(digest.map(idle).as_ref()));
+        let doubts = digests.map(|digest| memory.note_reconcile(digest.map(idle).as_ref()));
         assert_eq!(doubts, [true, false, true, false, true, true, true, false]);
         memory.began_with.0 += 1;
-        assert!(memory.note_round(Some(&idle(2))), "a watch has shown a change");
+        assert!(memory.note_reconcile(Some(&idle(2))), "a watch has shown a change");
     }
 }

@@ -68,7 +68,7 @@ impl MissingMemory {
                 .cloned()
                 .collect();
             if is_routine {
-                // A slow API server must not delay every round.
+                // A slow API server must not delay every reconcile.
                 self.at_ms = now.monotonic_ms;
             }
             match timeout(slowdown.stretch(TIMEOUT), find_missing(client, cluster, &asked)).await {

@@ -62,7 +62,7 @@ use tracing::Instrument;
 use self::{
     chores::expiry::delete_if_expired,
     memory::Memories,
-    queue::{RoundQueue, is_urgent},
+    queue::{ReconcileQueue, is_urgent},
     reconcile::{ReconcileError, reconcile, retry_delay},
     validate::Problem,
 };
@@ -82,17 +82,17 @@ const FORGET_EVERY: Duration = Duration::from_secs(5);
 
 type ClusterRef = ObjectRef<Watched<PostgresCluster>>;
 
-/// What the rounds of all clusters share.
+/// What the reconciles of all clusters share.
 struct Shared {
     context: Arc<Context>,
     memories: Memories,
     clusters: Store<Watched<PostgresCluster>>,
-    queue: RoundQueue,
+    queue: ReconcileQueue,
     /// Takes the clusters that are no longer idle.
     wake: mpsc::UnboundedSender<ClusterRef>,
 }
 
-/// Runs until `shutdown` resolves and the rounds under way have ended.
+/// Runs until `shutdown` resolves and the reconciles under way have ended.
 pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
     let (wake, woken) = mpsc::unbounded();
     let (signal, stop) = tokio::sync::oneshot::channel::<()>();
@@ -101,10 +101,10 @@ pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
         drop(signal);
     });
     let controller = context.stores.cluster_feed.control();
-    let (clusters, queue) = (controller.store(), RoundQueue::new(context.settings.rounds_at_once.into()));
+    let (clusters, queue) = (controller.store(), ReconcileQueue::new(context.settings.rounds_at_once.into()));
     let shared =
         Arc::new(Shared { context: Arc::clone(&context), memories: Memories::default(), clusters, queue, wake });
-    let rounds = controller
+    let reconciles = controller
         .reconcile_on(woken)
         .reconcile_on(watch_leases(Arc::clone(&context)))
         .graceful_shutdown_on(async move {
@@ -113,7 +113,7 @@ pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
         })
         .run(reconcile_measured, retry, Arc::clone(&shared))
         .for_each(|result| {
-            // Failed rounds are logged where they fail.
+            // Failed reconciles are logged where they fail.
             if let Err(error @ (controller::Error::QueueError(_) | controller::Error::RunnerError(_))) = result {
                 tracing::warn!(controller = NAME, error = error_chain(&error), "the controller's watch failed");
             }
@@ -121,12 +121,12 @@ pub async fn run(context: Arc<Context>, shutdown: BoxFuture<'static, ()>) {
         });
     tokio::select! {
         biased;
-        () = rounds => {}
+        () = reconciles => {}
         _ = join(forget_deleted(&shared), shared.queue.widen_later()) => {}
     }
 }
 
-/// Notes each renewal, and gives the clusters whose holder has released its Lease: their round must not wait for the next second.
+/// Notes each renewal, and gives the clusters whose holder has released its Lease: their reconcile must not wait for the next second.
 fn watch_leases(context: Arc<Context>) -> impl Stream<Item = ClusterRef> {
     let leases = watch_config().labels(&format!("{}={MANAGER}", keys::MANAGED_BY));
     watcher(context.api::<Lease>(), leases).default_backoff().filter_map(move |event| {
@@ -174,7 +174,7 @@ async fn reconcile_measured(
 
 async fn run_in_turn(own: ClusterRef, shared: &Shared) -> Result<Action, ReconcileError> {
     let context = &shared.context;
-    // The object may have changed while its round waited.
+    // The object may have changed while its reconcile waited.
     let Some(watched) = shared.clusters.get(&own) else { return Ok(Action::await_change()) };
     let Some((cluster, unread)) = read_cluster(&watched) else {
         watched.or_report(&context.recorder);

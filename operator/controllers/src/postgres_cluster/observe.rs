@@ -1,4 +1,4 @@
-//! All reads of one round: the register by a quorum GET, the pods, claims and backups from the watches, and what every
+//! All reads of one reconcile: the register by a quorum GET, the pods, claims and backups from the watches, and what every
 //! agent says. An agent that does not answer is data, not an error. Nothing is decided here.
 
 pub mod allowance;
@@ -73,7 +73,7 @@ const STALE_AFTER: Duration = Duration::from_millis(200);
 /// What an agent says, or why it says nothing.
 type Answer = Result<Box<InstanceStatus>, String>;
 
-/// What a round sees.
+/// What a reconcile sees.
 #[derive(Clone, Debug, Default)]
 pub struct Observed {
     /// The register; none when there is no Lease, or an unreadable one.

@@ -1,4 +1,5 @@
-//! Asks the poolers' pods for their state, beside the rounds: a silent pooler must not delay a failover, and a settled cluster has no rounds.
+//! Asks the poolers' pods for their state, beside the reconciles: a silent pooler must not delay a failover, and a
+//! settled cluster has no reconciles.
 
 mod history;
 mod silent;
@@ -57,7 +58,7 @@ pub(crate) struct PoolerWatch {
 }
 
 impl PoolerWatch {
-    /// Asks for as long as the spec has a pooler. A changed answer causes a round.
+    /// Asks for as long as the spec has a pooler. A changed answer causes a reconcile.
     pub(super) fn watch(&mut self, context: &Arc<Context>, cluster: &PostgresCluster) {
         if cluster.spec.pooler.is_none() && cluster.spec.replica_pooler.is_none() {
             self.task = None;

@@ -1,9 +1,10 @@
-//! One round for one cluster, as a row of stages: validate -> secrets -> observe -> decide -> execute -> build -> apply ->
+//! One reconcile for one cluster, as a row of stages: validate -> secrets -> observe -> decide -> execute -> build -> apply ->
 //! chores -> status. Executing comes before applying: an object that can't be applied must not hold up a failover.
 //!
-//! Waiting is no error: a round ends, and the next one begins a second later and decides anew. A settled cluster is [idle](super::idle) instead.
+//! Waiting is no error: a reconcile ends, and the next one begins a second later and decides anew.
+//! A settled cluster is [idle](super::idle) instead.
 
-mod round;
+mod stages;
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,7 +12,7 @@ use kube::{Resource, ResourceExt, runtime::controller::Action};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
 use pgherd_protocol::lease::StoredRegister;
 
-use self::round::{Outcome, Round};
+use self::stages::{ClusterReconcile, Outcome};
 use super::{
     build::BuildError,
     deletion::keep_claims,
@@ -30,11 +31,11 @@ use super::{
 use crate::{clock::Now, context::Context, telemetry::clusters::ClusterNeeds};
 
 /// Failure detection asks the agents this often, unless the plan asks for less.
-const ROUND: Duration = Duration::from_secs(1);
+const RECONCILE_INTERVAL: Duration = Duration::from_secs(1);
 /// A cluster that waits for a change of its spec is looked at this often, for what it refers to may have come.
-const STALLED_ROUND: Duration = Duration::from_secs(15);
+const STALLED_INTERVAL: Duration = Duration::from_secs(15);
 
-/// A round that broke off, by its stage.
+/// A reconcile that broke off, by its stage.
 #[derive(Debug, thiserror::Error)]
 pub enum ReconcileError {
     /// Reading or writing the Secrets.
@@ -68,7 +69,7 @@ impl ReconcileError {
     }
 }
 
-/// One round. `unread` is what could not be read of the spec and is missing in it. `wake` asks for the round that ends an idle time.
+/// One reconcile. `unread` is what could not be read of the spec and is missing in it. `wake` asks for the reconcile that ends an idle time.
 ///
 /// # Errors
 /// [`ReconcileError`], when the API server does not do as it should; tried again after a moment.
@@ -80,14 +81,14 @@ pub async fn reconcile(
     wake: impl FnOnce() + Send + 'static,
 ) -> Result<Action, ReconcileError> {
     if cluster.metadata.deletion_timestamp.is_some() || !context.leadership.holds() {
-        return Ok(Action::requeue(ROUND));
+        return Ok(Action::requeue(RECONCILE_INTERVAL));
     }
     let memory = memories.of(&cluster.uid().unwrap_or_default());
     let mut memory = memory.lock().await;
-    let outcome = run_round(context, cluster, unread, &mut memory).await;
+    let outcome = run_reconcile(context, cluster, unread, &mut memory).await;
     memory.failures = if outcome.is_ok() { 0 } else { memory.failures.saturating_add(1) };
     let (again_after, idle) = outcome?;
-    if memory.idle.note_round(idle.as_ref()) {
+    if memory.idle.note_reconcile(idle.as_ref()) {
         memory.secrets.doubt();
     }
     memory.secrets.presence.watch(context, cluster);
@@ -97,7 +98,7 @@ pub async fn reconcile(
     Ok(if is_idle { Action::await_change() } else { Action::requeue(again_after) })
 }
 
-async fn run_round(
+async fn run_reconcile(
     context: &Context,
     cluster: &PostgresCluster,
     unread: Vec<Problem>,
@@ -146,7 +147,7 @@ async fn follow_spec(
         Err(invalid) if invalid.is_passing() => {
             let status = build_waiting_status(cluster, Reason::WaitingForBackup, &invalid.to_string(), now);
             // All that it looks at is in memory.
-            return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, idle: None });
+            return Ok(Outcome { status, executed: Ok(()), again_after: RECONCILE_INTERVAL, idle: None });
         }
         Err(invalid) => return Ok(stall(cluster, Reason::InvalidSpec, &invalid.to_string(), now)),
     };
@@ -162,7 +163,7 @@ async fn follow_spec(
     };
     let limits = Limits { is_valid: invalid.is_none(), can_start_pods: presence.is_complete };
     let problem = invalid.map(|message| ApplyProblem::new(Reason::InvalidSpec, message)).or(problem);
-    let round = Round {
+    let reconcile = ClusterReconcile {
         context,
         object: cluster,
         cluster: &validated,
@@ -171,13 +172,13 @@ async fn follow_spec(
         limits,
         now,
     };
-    round.run(watched, memory).await
+    reconcile.run(watched, memory).await
 }
 
-/// Ends a round in which there is nothing to work on.
+/// Ends a reconcile in which there is nothing to work on.
 fn stall(cluster: &PostgresCluster, reason: Reason, message: &str, now: Now) -> Outcome {
     let status = build_stalled_status(cluster, None, reason, message, now);
-    Outcome { status, executed: Ok(()), again_after: STALLED_ROUND, idle: None }
+    Outcome { status, executed: Ok(()), again_after: STALLED_INTERVAL, idle: None }
 }
 
 /// What becomes of the volumes, which does not depend on the rest of the spec.
@@ -187,7 +188,7 @@ fn tell_deletion(status: &mut PostgresClusterStatus, policy: ClusterDeletionPoli
     }
 }
 
-/// The delay before a round is tried again after `failures` in a row: from one second to three, spread by a fifth so that
+/// The delay before a reconcile is tried again after `failures` in a row: from one second to three, spread by a fifth so that
 /// clusters don't come all at once. Even at its longest it is shorter than the pause after which the observation of the primary
 /// begins anew (`MAX_GAP_MS`): what fails must not keep a dead primary from being noticed.
 #[must_use]

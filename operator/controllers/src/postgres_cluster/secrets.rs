@@ -321,7 +321,7 @@ impl Secrets<'_> {
         Ok(())
     }
 
-    /// Creates it. If somebody was faster, the next round finds theirs.
+    /// Creates it. If somebody was faster, the next reconcile finds theirs.
     async fn create(&self, secret: &Secret) -> Result<(), SecretsError> {
         self.context.client.create(secret, &params()).await.map(drop).map_err(|source| write_error(secret, source))
     }

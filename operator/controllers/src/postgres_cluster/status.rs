@@ -149,7 +149,7 @@ fn effective(cluster: &ValidatedCluster) -> EffectiveValues {
         synchronous_replicas: cluster.acks,
         replica_source: cluster.replica_source,
         object_store_prefix: cluster.store.as_ref().map(|store| store.config.prefix.clone()),
-        // The round knows it, whatever the rest of the spec is like.
+        // The reconcile knows it, whatever the rest of the spec is like.
         deletion_policy: ClusterDeletionPolicy::default(),
     }
 }

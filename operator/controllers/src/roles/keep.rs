@@ -14,7 +14,7 @@ use crate::{
     condition::Status,
     connection_secret::asks_for_pooler,
     context::{Context, roles::Verdict},
-    control_loop::RoundError,
+    control_loop::ReconcileFailure,
     declared_roles::Declared,
     kubernetes::{agent_client::AgentCallError, events::EventType, primary::find_primary},
     lifecycle::{ControllerTask, Lifecycle, Pause},
@@ -50,7 +50,7 @@ impl RolesError {
     }
 }
 
-impl RoundError for RolesError {
+impl ReconcileFailure for RolesError {
     fn stage(&self) -> &'static str {
         match self {
             Self::Password(_) => "secrets",

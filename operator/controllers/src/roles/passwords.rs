@@ -116,7 +116,7 @@ impl Secrets<'_> {
                 Some(live) => read_key(live, "dbname"),
                 // PostgreSQL takes a first password only once, so it must not be lost.
                 None if holds_password && declared.wanted.has_external_password => None,
-                // The next round draws another password.
+                // The next reconcile draws another password.
                 None if holds_password => break,
                 None => continue,
             };

@@ -17,7 +17,7 @@ use self::{
     texts::read_texts,
 };
 use super::{
-    control_loop::{ControlLoop, RoundError},
+    control_loop::{ControlLoop, ReconcileFailure},
     lifecycle::{ControllerTask, permit},
     migration::takes_part_in_migration,
     postgres_cluster::validate::scripts::declare_scripts,
@@ -56,7 +56,7 @@ enum ScriptsError {
     Render(#[from] serde_json::Error),
 }
 
-impl RoundError for ScriptsError {
+impl ReconcileFailure for ScriptsError {
     fn stage(&self) -> &'static str {
         if matches!(self, Self::Read(_)) { "secrets" } else { "execute" }
     }

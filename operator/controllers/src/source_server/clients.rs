@@ -9,7 +9,7 @@ use pgherd_crds::{
     v1alpha1::postgres_cluster::{ClientLockout, LockoutCause},
 };
 
-use super::{ASK_EVERY, SOON, SourceRoundError, is_passing};
+use super::{ASK_EVERY, SOON, SourceReconcileError, is_passing};
 use crate::{
     context::{Context, sources::SourceMemory},
     declared_roles::{Declared, declare_cluster_role, declare_role},
@@ -29,7 +29,7 @@ pub(super) async fn ask(
     context: &Context,
     cluster: &PostgresCluster,
     memory: &mut SourceMemory,
-) -> Result<Duration, SourceRoundError> {
+) -> Result<Duration, SourceReconcileError> {
     let standby = cluster.status.as_ref().and_then(|status| status.standby.as_ref());
     // The first copy can take hours.
     let has_begun = standby.is_some_and(|standby| standby.lag_bytes.is_some()) || memory.findings.lockouts.is_some();

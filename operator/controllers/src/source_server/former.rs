@@ -12,7 +12,7 @@ use pgherd_crds::{
     v1alpha1::postgres_cluster::{FormerServerState, FormerServerStatus},
 };
 
-use super::{ASK_EVERY, SOON, SourceRoundError, is_passing};
+use super::{ASK_EVERY, SOON, SourceReconcileError, is_passing};
 use crate::{
     context::{Context, sources::SourceMemory},
     kubernetes::{agent_client::AgentCallError, primary::find_primary},
@@ -28,7 +28,7 @@ pub(super) async fn ask(
     cluster: &PostgresCluster,
     secret: &str,
     memory: &mut SourceMemory,
-) -> Result<Duration, SourceRoundError> {
+) -> Result<Duration, SourceReconcileError> {
     let standby = cluster.status.as_ref().and_then(|status| status.standby.as_ref());
     let Some(system_id) = standby.and_then(|standby| standby.system_id.clone()) else { return Ok(ASK_EVERY) };
     let known = memory.findings.former_server.as_ref().or(standby.and_then(|standby| standby.former_server.as_ref()));
@@ -58,7 +58,7 @@ async fn read_access(
     context: &Context,
     cluster: &PostgresCluster,
     name: &str,
-) -> Result<Option<ServerAccess>, SourceRoundError> {
+) -> Result<Option<ServerAccess>, SourceReconcileError> {
     let secret = read_secret(context, &cluster.namespace().unwrap_or_default(), name).await?;
     let data = secret.and_then(|secret| secret.data).unwrap_or_default();
     // The instances have read these keys in the same way, and have named their faults then.

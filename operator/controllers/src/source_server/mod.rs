@@ -12,7 +12,7 @@ use pgherd_crds::PostgresCluster;
 
 use crate::{
     context::Context,
-    control_loop::{ControlLoop, RoundError},
+    control_loop::{ControlLoop, ReconcileFailure},
     kubernetes::{agent_client::AgentCallError, watched::Watched},
     lifecycle::count_instances,
     roles::passwords::PasswordError,
@@ -32,14 +32,14 @@ pub async fn run(context: Arc<Context>, shutdown: impl Future<Output = ()>) {
 
 /// A question that failed; it is asked again.
 #[derive(Debug, thiserror::Error)]
-enum SourceRoundError {
+enum SourceReconcileError {
     #[error(transparent)]
     Secret(#[from] PasswordError),
     #[error("failed to ask about the server of connectionSecretRef")]
     Agent(#[from] AgentCallError),
 }
 
-impl RoundError for SourceRoundError {
+impl ReconcileFailure for SourceReconcileError {
     fn stage(&self) -> &'static str {
         match self {
             Self::Secret(_) => "secrets",
@@ -48,7 +48,10 @@ impl RoundError for SourceRoundError {
     }
 }
 
-async fn reconcile(cluster: Arc<Watched<PostgresCluster>>, context: Arc<Context>) -> Result<Action, SourceRoundError> {
+async fn reconcile(
+    cluster: Arc<Watched<PostgresCluster>>,
+    context: Arc<Context>,
+) -> Result<Action, SourceReconcileError> {
     let Some(cluster) = cluster.whole() else { return Ok(Action::await_change()) };
     let uid = cluster.uid().unwrap_or_default();
     let runs = count_instances(cluster) > 0 && cluster.metadata.deletion_timestamp.is_none();
@@ -61,7 +64,7 @@ async fn reconcile(cluster: Arc<Watched<PostgresCluster>>, context: Arc<Context>
         return Ok(Action::requeue(ASK_EVERY));
     }
     let (mut memory, now_ms) = (context.sources.recall(&uid), context.clock.now().monotonic_ms);
-    // Each change of the status starts a round too.
+    // Each change of the status starts a reconcile too.
     if memory.generation == cluster.metadata.generation && now_ms < memory.due_ms {
         return Ok(Action::requeue(Duration::from_millis(memory.due_ms - now_ms)));
     }

@@ -1,5 +1,5 @@
 //! What is known of each cluster, for Prometheus. These are the only metrics with names of objects as labels; they go with
-//! the cluster. Values are those of the last round: nobody is asked when they are read.
+//! the cluster. Values are those of the last reconcile: nobody is asked when they are read.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +13,7 @@ use prometheus_client::{
     metrics::{MetricType, gauge::ConstGauge},
 };
 
-/// A cluster as the last round saw it.
+/// A cluster as the last reconcile saw it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClusterSample {
     pub namespace: String,
@@ -80,7 +80,7 @@ pub struct ClusterMetrics {
 }
 
 impl ClusterMetrics {
-    /// Takes in what a round saw; None for a cluster that has no figures now.
+    /// Takes in what a reconcile saw; None for a cluster that has no figures now.
     pub fn set(&self, uid: &str, sample: Option<ClusterSample>) {
         let mut samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner);
         match sample {

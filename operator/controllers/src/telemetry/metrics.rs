@@ -19,7 +19,7 @@ type Histograms = Family<Labels<1>, Histogram, fn() -> Histogram>;
 /// The parts of a failover, in their order.
 const PARTS: [&str; 4] = ["detect", "seal", "promote", "route"];
 
-/// Every stage in which a round can fail.
+/// Every stage in which a reconcile can fail.
 const STAGES: [&str; 6] = ["secrets", "observe", "execute", "build", "apply", "status"];
 
 /// All metrics of the operator. Clones count together.
@@ -37,7 +37,7 @@ pub struct Metrics {
     failures: Family<Labels<2>, Counter>,
 }
 
-fn rounds() -> Histogram {
+fn reconciles() -> Histogram {
     Histogram::new([0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0])
 }
 
@@ -53,7 +53,7 @@ impl Default for Metrics {
             parts: Family::new_with_constructor(parts),
             api_writes: Counter::default(),
             leader: Gauge::default(),
-            duration: Family::new_with_constructor(rounds),
+            duration: Family::new_with_constructor(reconciles),
             failures: Family::default(),
         }
     }
@@ -91,11 +91,11 @@ impl Metrics {
         registry.register("pgherd_leader", "1 on the pod that leads", metrics.leader.clone());
         registry.register_with_unit(
             "pgherd_reconcile_duration",
-            "Time of a round",
+            "Time of a reconcile",
             Unit::Seconds,
             metrics.duration.clone(),
         );
-        registry.register("pgherd_reconcile_failures", "Rounds that failed, by stage", metrics.failures.clone());
+        registry.register("pgherd_reconcile_failures", "Reconciles that failed, by stage", metrics.failures.clone());
         metrics
     }
 
@@ -113,7 +113,7 @@ impl Metrics {
         }
     }
 
-    /// Counts one round.
+    /// Counts one reconcile.
     pub fn reconciled(&self, controller: &'static str, took: Duration, failed_stage: Option<&'static str>) {
         self.duration.get_or_create(&[("controller", controller)]).observe(took.as_secs_f64());
         for stage in STAGES {

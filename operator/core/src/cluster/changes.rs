@@ -90,7 +90,7 @@ pub fn decide_turn(open: &BTreeMap<Change, Stage>) -> Turn {
     let running = find_first(open);
     let waits = |change: &Change| match open[change] {
         Stage::Asked | Stage::Begun => running != Some(*change),
-        // What holds it may end in this very round: it goes on only if it would be the first.
+        // What holds it may end in this very reconcile: it goes on only if it would be the first.
         Stage::Held => {
             let asked = open.clone().into_iter().chain([(*change, Stage::Asked)]).collect();
             find_first(&asked) != Some(*change)

@@ -24,7 +24,7 @@ pub struct FailoverInput<'a> {
     pub view: &'a ClusterView<'a>,
     /// What this observer has seen.
     pub observation: &'a Observation,
-    /// None before the seal requests of this round; then the answers that came in time.
+    /// None before the seal requests of this reconcile; then the answers that came in time.
     pub seals: Option<&'a [SealReport]>,
     /// Failure detection.
     pub timings: &'a Timings,
@@ -38,7 +38,7 @@ pub struct FailoverInput<'a> {
 
 /// One step. After any that writes, the caller reads everything anew.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "a round has only one step")]
+#[expect(clippy::large_enum_variant, reason = "a reconcile has only one step")]
 pub enum Step {
     /// The holder serves, nothing is to be done.
     Nothing,
@@ -143,7 +143,7 @@ pub fn decide_step(input: &FailoverInput<'_>) -> Step {
 }
 
 /// A sentence for each missing voter that can't report because it has not replayed the WAL that it has. Its status may be from before
-/// the seal, because one round can begin a failover and find it blocked.
+/// the seal, because one reconcile can begin a failover and find it blocked.
 fn explain_replays(view: &ClusterView<'_>, missing: &[Voter]) -> String {
     let is_replaying = |status: &&InstanceStatus| status.postgres_up && status.replayed_lsn < status.received_lsn;
     let explain = |status: &InstanceStatus| {

@@ -36,7 +36,7 @@ pub struct Failsafe<'a> {
     pub register: &'a Register,
     /// Every other pod that may have a data directory of the cluster.
     pub others: &'a BTreeSet<String>,
-    /// The promises of this round.
+    /// The promises of this reconcile.
     pub promises: &'a [PeerPromise],
     /// How long a promise must last to count, in milliseconds.
     pub at_least_ms: u64,

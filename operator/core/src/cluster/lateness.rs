@@ -11,7 +11,8 @@ pub const LATE_MS: u64 = 3_000;
 /// A longer gap between two samples counts as so many milliseconds, because the primary itself may have stood still.
 const LONGEST_STEP_MS: u64 = 1_000;
 
-/// A replica that lacks WAL is remembered for this many milliseconds after its sender has timed out, so that no round of the operator misses it.
+/// A replica that lacks WAL is remembered for this many milliseconds after its sender has timed out, so that no
+/// reconcile of the operator misses it.
 const REMEMBERED_MS: u64 = 10_000;
 
 /// What one replica has to flush next.

@@ -1,4 +1,4 @@
-//! What an observer carries from round to round: since when the Lease has not changed and since when a pod has not
+//! What an observer carries from one reconcile to the next: since when the Lease has not changed and since when a pod has not
 //! answered, on the observer's own clock. Time stamps of others are never compared.
 
 use std::{collections::BTreeMap, time::Duration};
@@ -9,7 +9,7 @@ use super::{register::Register, slowdown::Slowdown, view::ClusterView};
 /// been away for the holder as well. An API server that was already slow before the pause explains a longer one.
 pub const MAX_GAP_MS: u64 = 6_000;
 
-/// What was seen up to now; kept by the caller between rounds, lost without harm when the operator restarts.
+/// What was seen up to now; kept by the caller between reconciles, lost without harm when the operator restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
     /// When the Lease was read and the agents were asked, in milliseconds of a monotonic clock.
@@ -27,7 +27,7 @@ pub struct Observation {
 }
 
 impl Observation {
-    /// The observation of this round; `prev` is None in the first one.
+    /// The observation of this reconcile; `prev` is None in the first one.
     #[must_use]
     pub fn update(
         prev: Option<&Self>,
@@ -78,7 +78,7 @@ impl Observation {
         register.released || self.lease_unchanged_ms() >= take_over_ms
     }
 
-    /// For how long the pod's agent does not answer, in milliseconds; None if it answered in this round or does not
+    /// For how long the pod's agent does not answer, in milliseconds; None if it answered in this reconcile or does not
     /// exist.
     #[must_use]
     pub fn unreachable_ms(&self, pod: &str) -> Option<u64> {

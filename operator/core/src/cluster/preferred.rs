@@ -60,7 +60,7 @@ pub struct Replica {
     pub presence: Presence,
 }
 
-/// Since when each replica is missing. The caller keeps it from round to round. Losing it makes commits wait a little longer.
+/// Since when each replica is missing. The caller keeps it from one reconcile to the next. Losing it makes commits wait a little longer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attendance {
     missing_since_ms: BTreeMap<MemberId, u64>,
@@ -111,7 +111,7 @@ pub fn choose_voters(
 }
 
 /// A register that begins a term, with W lowered to the number of its voters that can follow the new holder. Otherwise the holder would
-/// admit no client until a later round has lowered it.
+/// admit no client until a later reconcile has lowered it.
 #[must_use]
 pub fn register_without_absent_voters(register: Register, can_follow: impl Fn(&Voter) -> bool) -> Register {
     let set = register.quorum_to_apply();

@@ -188,7 +188,7 @@ impl HolderWatch<'_> {
         self.view.others().filter(move |status| status.promise.as_ref().is_some_and(is_in_force))
     }
 
-    /// The promises run out by themselves when the holder does not ask again; each round sees them anew.
+    /// The promises run out by themselves when the holder does not ask again; each reconcile sees them anew.
     fn watch_vouched(&self, reason: SuspicionReason) -> Suspicion {
         let pods: Vec<&str> = self.promising().map(|status| status.pod.as_str()).collect();
         let why = format!("{reason}, but {} goes on as primary, confirmed by {}", self.holder.pod, pods.join(", "));

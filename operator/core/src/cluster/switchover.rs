@@ -304,7 +304,7 @@ fn fitness(input: &SwitchoverInput<'_>, holder: &Holder, primary: &InstanceStatu
     }
     let lag = replay_lag(primary, status);
     if lag > MAX_REPLAY_LAG {
-        // Without the number, which would be another one in each round.
+        // Without the number, which would be another one in each reconcile.
         return yet(format!("{pod} has more than {} of WAL to replay", render_bytes(MAX_REPLAY_LAG)));
     }
     match find_loss(primary, Some(status)).filter(|_| input.data_rule == DataRule::Keep) {

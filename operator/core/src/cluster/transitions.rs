@@ -73,7 +73,7 @@ pub fn register_claimed(register: &Register, pod: &str, pod_uid: &str, member: &
     let Quorums { quorum, mut pending } = after_promotion(register, member);
     // Without a pending set the winner's own commits count under `quorum`, and the former holder lacks those.
     let predecessor = register.holder_as_voter().filter(|_| pending.is_some() && register.every_commit_waits());
-    // A holder that has handed over is back at once. If commits need it, it need not wait for a round that makes it a voter.
+    // A holder that has handed over is back at once. If commits need it, it need not wait for a reconcile that makes it a voter.
     if register.released
         && register.handover.is_some()
         && let (Some(pending), Some(former)) = (&mut pending, &predecessor)

@@ -1,4 +1,4 @@
-//! The cluster as one round sees it: the register, and what the agent of each pod said. Who serves as primary, which replicas
+//! The cluster as one reconcile sees it: the register, and what the agent of each pod said. Who serves as primary, which replicas
 //! stream and who could elect another primary is said here and nowhere else.
 //!
 //! Who serves has two meanings, each deliberate. [`ClusterView::primary`] takes writes: voters are chosen for it before it lets
@@ -19,7 +19,7 @@ use crate::{
     },
 };
 
-/// A pod that exists in this round.
+/// A pod that exists in this reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PodView<'a> {
     /// The pod's UID.
@@ -28,7 +28,7 @@ pub struct PodView<'a> {
     pub status: Option<&'a InstanceStatus>,
 }
 
-/// What is known about a cluster in one round.
+/// What is known about a cluster in one reconcile.
 #[derive(Clone, Debug)]
 pub struct ClusterView<'a> {
     /// The register as just read with a quorum GET.

@@ -24,7 +24,7 @@ use crate::{
 /// The folders are left alone while a step of the control loop takes longer than this.
 const STEP_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// One round. It must run beside the control loop, because an upload may hang for minutes.
+/// One iteration. It must run beside the control loop, because an upload may hang for minutes.
 ///
 /// # Errors
 /// Why the object store still lacks a tail, or what has failed on the volume.

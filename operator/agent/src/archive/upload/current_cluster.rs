@@ -20,8 +20,8 @@ use crate::{
 
 /// A change of the role or of the configuration is noticed within this time.
 const TICK: Duration = Duration::from_secs(1);
-/// A round that hangs must not keep the next one from answering a knock.
-const ROUND_TIMEOUT: Duration = Duration::from_secs(30);
+/// An iteration that hangs must not keep the next one from answering a knock.
+const ITERATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
 enum PresenceError {
@@ -43,9 +43,9 @@ enum Part {
     Other,
 }
 
-/// All that a round depends on. A change begins the next round at once.
+/// All that an iteration depends on. A change begins the next iteration at once.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Round {
+struct PresenceIteration {
     store: StoreConfig,
     uid: String,
     presence: Presence,
@@ -59,20 +59,21 @@ struct Round {
 pub async fn keep_present(agent: Arc<Agent>) {
     let (mut last, mut due) = (None, None);
     while agent.shutdown.run_until_cancelled(agent.tick(TICK)).await.is_some() {
-        let Some(round) = Round::observe(&agent) else { continue };
-        if last.as_ref() == Some(&round) && due.is_none_or(|due| Instant::now() < due) {
+        let Some(iteration) = PresenceIteration::observe(&agent) else { continue };
+        if last.as_ref() == Some(&iteration) && due.is_none_or(|due| Instant::now() < due) {
             continue;
         }
-        let outcome = timeout(ROUND_TIMEOUT, Box::pin(round.run(&agent))).await.unwrap_or(Err(PresenceError::Timeout));
+        let outcome =
+            timeout(ITERATION_TIMEOUT, Box::pin(iteration.run(&agent))).await.unwrap_or(Err(PresenceError::Timeout));
         let interval_ms = agent.config().resume.as_ref().map_or(KNOCK_INTERVAL_MS, |resume| resume.interval_ms);
-        // Without the field, one round that succeeds is enough.
-        let is_done = round.presence == Presence::Withheld && outcome.is_ok();
-        (last, due) = (Some(round), (!is_done).then(|| Instant::now() + Duration::from_millis(interval_ms)));
+        // Without the field, one iteration that succeeds is enough.
+        let is_done = iteration.presence == Presence::Withheld && outcome.is_ok();
+        (last, due) = (Some(iteration), (!is_done).then(|| Instant::now() + Duration::from_millis(interval_ms)));
         show(&agent, outcome);
     }
 }
 
-impl Round {
+impl PresenceIteration {
     /// None without an object store.
     fn observe(agent: &Agent) -> Option<Self> {
         let config = agent.config();

@@ -21,7 +21,7 @@ use super::{
     takeover::{TIMEOUT, wait_report, wake},
 };
 
-/// Runs rounds until a primary admits clients and is in the register. Gives the reason if the election is blocked.
+/// Runs reconciles until a primary admits clients and is in the register. Gives the reason if the election is blocked.
 pub async fn wait_primary(cluster: &Cluster, instances: &[&Instance]) -> Result<(), String> {
     let (end, mut reports) = (Instant::now() + TIMEOUT, None::<Vec<SealReport>>);
     loop {

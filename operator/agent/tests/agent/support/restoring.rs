@@ -33,7 +33,7 @@ pub fn has_ended(register: &Register, id: &str) -> bool {
     mark.is_some() && !register.awaits_restore() && register.timeline.is_some()
 }
 
-/// Runs rounds with this request in the spec until the register is as wanted. Gives the refusal if there is one. No Lease ever expires.
+/// Runs reconciles with this request in the spec until the register is as wanted. Gives the refusal if there is one. No Lease ever expires.
 pub async fn operate(
     cluster: &Cluster,
     instances: &[&Instance],

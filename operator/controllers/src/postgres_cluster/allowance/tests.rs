@@ -1,4 +1,4 @@
-//! Clusters over several rounds, with the objects that each round builds and the record that they carry to the next one.
+//! Clusters over several reconciles, with the objects that each reconcile builds and the record that they carry to the next one.
 
 use pgherd_core::agent_api::PoolerConfig;
 use serde_json::{Value, from_value, json};
@@ -48,7 +48,7 @@ impl Life {
             json!({"type": PRIMARY_AVAILABLE, "status": "True", "reason": "", "message": "", "lastTransitionTime": ""});
         self.cluster.status.conditions = vec![from_value(available).unwrap()];
         self.cluster.status.system_id = Some("7".to_owned());
-        self.run_round();
+        self.run_reconcile();
         self
     }
 
@@ -58,7 +58,7 @@ impl Life {
     }
 
     /// The client ports that admit everybody, and the pooler's mode.
-    fn run_round(&mut self) -> (Vec<u16>, Option<String>) {
+    fn run_reconcile(&mut self) -> (Vec<u16>, Option<String>) {
         let built = build_resources(&BuildInput {
             cluster: &self.cluster,
             replicas: 1,
@@ -90,11 +90,11 @@ impl Life {
     }
 
     fn open_ports(&mut self) -> Vec<u16> {
-        self.run_round().0
+        self.run_reconcile().0
     }
 
     fn mode(&mut self) -> String {
-        self.run_round().1.unwrap()
+        self.run_reconcile().1.unwrap()
     }
 }
 
@@ -134,7 +134,7 @@ fn a_policy_that_comes_before_the_first_primary_is_respected_for_good() {
 #[test]
 fn a_policy_that_comes_later_cuts_off_no_client() {
     let mut life = Life::new("");
-    life.run_round();
+    life.run_reconcile();
     assert_eq!(life.serve().set_policies(&[DENY]).open_ports(), OPEN);
     assert_eq!(life.lose_status().open_ports(), OPEN);
     assert_eq!(life.edit("networkPolicy: {clients: []}").open_ports(), [9187]);
@@ -147,13 +147,13 @@ fn a_cluster_of_an_earlier_release_keeps_its_clients_and_its_mode_even_without_a
     life.observed.allowance.has_stateful_set = true;
     life.observed.allowance.pooling_transactions = [PoolerTarget::Primary].into();
     life.set_policies(&[DENY]).set_versions(&["1.26.1"]);
-    assert_eq!(life.run_round(), (OPEN.to_vec(), Some("transaction".to_owned())));
+    assert_eq!(life.run_reconcile(), (OPEN.to_vec(), Some("transaction".to_owned())));
 
     life.observed.allowance.pooling_transactions.clear();
     assert_eq!(life.set_versions(&[]).mode(), "transaction", "its Deployment was deleted");
     assert_eq!(life.edit("pooler: {}").mode(), "session");
     assert_eq!(life.edit(POOLED).set_versions(&["1.26.1"]).mode(), "transaction", "the manifest was reverted");
-    life.edit("").run_round();
+    life.edit("").run_reconcile();
     assert_eq!(life.edit(POOLED).mode(), "session", "this is a new pooler");
 }
 
@@ -173,9 +173,9 @@ fn a_restored_or_recreated_cluster_counts_as_existing() {
     lives[3].observed.allowance.has_orphans = true;
     for (index, mut life) in lives.into_iter().enumerate() {
         let expected = (OPEN.to_vec(), Some("transaction".to_owned()));
-        assert_eq!(life.set_policies(&[DENY]).set_versions(&["1.26.1"]).run_round(), expected, "{index}");
+        assert_eq!(life.set_policies(&[DENY]).set_versions(&["1.26.1"]).run_reconcile(), expected, "{index}");
         life.observed.allowance.has_orphans = false;
-        assert_eq!(life.edit(POOLED).serve().lose_status().run_round(), expected, "{index}");
+        assert_eq!(life.edit(POOLED).serve().lose_status().run_reconcile(), expected, "{index}");
     }
 }
 
@@ -185,7 +185,7 @@ fn a_cluster_that_restores_if_it_finds_a_backup_counts_as_existing_only_if_it_ha
         let mut life = Life::new(&format!("{POOLED}, backup: {{{STORE}, restoreOnCreate: IfFound}}"));
         assert!(life.set_policies(&[DENY]).set_versions(&["1.26.1"]).open_ports().is_empty());
         life.cluster.status.recovery = has_found.then(|| from_value(json!({"from": "a backup"})).unwrap());
-        assert_eq!(life.serve().run_round(), (ports, Some(mode.to_owned())));
+        assert_eq!(life.serve().run_reconcile(), (ports, Some(mode.to_owned())));
     }
 }
 
@@ -195,7 +195,7 @@ fn a_promoted_standby_counts_as_existing_also_if_an_earlier_release_has_made_it(
         let mut life = Life { cluster: validated(&standby("{}")), observed: Observed::default() };
         life.observed.allowance.has_stateful_set = has_stateful_set;
         life.set_policies(&[DENY]).serve().edit(POOLED).set_versions(&["1.26.1"]);
-        assert_eq!(life.serve().run_round(), (OPEN.to_vec(), Some("transaction".to_owned())));
+        assert_eq!(life.serve().run_reconcile(), (OPEN.to_vec(), Some("transaction".to_owned())));
     }
 }
 
@@ -206,7 +206,10 @@ fn the_target_of_a_migration_is_as_open_as_its_source() {
     for (source, ports, mode) in [(open, OPEN.to_vec(), "transaction"), (closed, Vec::new(), "session")] {
         let mut life = Life::new(POOLED);
         life.observed.allowance.of_migration_source = Some(source);
-        assert_eq!(life.set_policies(&[DENY]).set_versions(&["1.26.1"]).run_round(), (ports, Some(mode.to_owned())));
+        assert_eq!(
+            life.set_policies(&[DENY]).set_versions(&["1.26.1"]).run_reconcile(),
+            (ports, Some(mode.to_owned()))
+        );
     }
 }
 

@@ -4,7 +4,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use kube::Resource;
 use pgherd_crds::names;
 
-use super::Round;
+use super::ApplyState;
 use crate::{
     kubernetes::{
         apply::{AppliedObjects, Applier},
@@ -14,7 +14,7 @@ use crate::{
     postgres_cluster::{build::relay::RelayResources, validate::ValidatedCluster},
 };
 
-impl Round<'_> {
+impl ApplyState<'_> {
     /// The DaemonSet is created first and without pods, because it owns the objects that its pods need.
     pub(super) async fn keep_relay(
         &mut self,

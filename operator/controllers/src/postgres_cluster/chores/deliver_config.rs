@@ -16,7 +16,7 @@ use crate::{
     telemetry::error_chain,
 };
 
-/// A webhook that does not answer must not keep the round from watching the primary.
+/// A webhook that does not answer must not keep the reconcile from watching the primary.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]

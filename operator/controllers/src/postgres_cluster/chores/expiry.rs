@@ -1,5 +1,5 @@
 //! Deletes a restored copy when its `bootstrap.recovery.keepFor` is over. This is the only place where the operator deletes a
-//! PostgresCluster, and `decide_expiry` alone allows it. An idle cluster has a round twice a minute, which is often enough.
+//! PostgresCluster, and `decide_expiry` alone allows it. An idle cluster has a reconcile twice a minute, which is often enough.
 
 use async_trait::async_trait;
 use jiff::{SignedDuration, Timestamp};
@@ -31,8 +31,8 @@ use crate::{
 /// A copy counts as overdue when it should have been deleted this long ago.
 const GRACE: SignedDuration = SignedDuration::from_mins(1);
 
-/// Runs before the round, because a deleted cluster needs none. True if it has deleted the cluster.
-/// A failure is reported and tried again in the next round; the copy runs meanwhile.
+/// Runs before the reconcile, because a deleted cluster needs none. True if it has deleted the cluster.
+/// A failure is reported and tried again in the next reconcile; the copy runs meanwhile.
 pub(crate) async fn delete_if_expired(context: &Context, cluster: &PostgresCluster) -> bool {
     if cluster.spec.keep_for().is_none() || cluster.metadata.deletion_timestamp.is_some() || !context.leadership.holds()
     {
@@ -62,7 +62,7 @@ pub(crate) async fn delete_if_expired(context: &Context, cluster: &PostgresClust
     }
 }
 
-/// A copy stays while the running cluster loads a database from it. An agent that does not answer is asked again in the next round.
+/// A copy stays while the running cluster loads a database from it. An agent that does not answer is asked again in the next reconcile.
 async fn may_be_read(context: &Context, cluster: &PostgresCluster) -> bool {
     let Some((_, address)) = find_primary(&context.stores, cluster) else { return false };
     let Some((_, client)) = context.agents.known(&cluster.uid().unwrap_or_default()) else { return true };

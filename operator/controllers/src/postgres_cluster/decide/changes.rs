@@ -1,5 +1,5 @@
 //! Planned changes: hibernation, restore, upgrade, rollout, switchover and rebuild. [`turn`] says which of them runs now; this file says
-//! when each is asked in a round. A round takes one action, so the first change that wants one gets it. Pure.
+//! when each is asked in a reconcile. A reconcile takes one action, so the first change that wants one gets it. Pure.
 
 pub mod claims;
 mod data_lost;
@@ -53,7 +53,7 @@ pub(super) fn plan_instead_of_failover(input: &PlanInput<'_>, memory: &mut Memor
     awaits_primary
 }
 
-/// Plans the changes that act only where the failover and the register have left the round's action free.
+/// Plans the changes that act only where the failover and the register have left the reconcile's action free.
 pub(super) fn plan_behind_failover(input: &PlanInput<'_>, memory: &mut ChangesMemory, plan: &mut Plan) {
     rollout::plan_rollout(input, &mut memory.rollout, plan);
     switchover::plan_switchover(input, memory, plan);

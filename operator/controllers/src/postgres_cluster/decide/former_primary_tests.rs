@@ -1,4 +1,4 @@
-//! The clock of the wait for a former primary, over many rounds.
+//! The clock of the wait for a former primary, over many reconciles.
 
 use pgherd_core::cluster::{
     election::Obstacle,
@@ -22,7 +22,7 @@ const SPEC: &str = "{instances: 2, storage: {size: 10Gi}, synchronous: {mode: 'O
 const BEGIN: u64 = 400_000;
 const DEADLINE: u64 = BEGIN + CERTAIN_LOSS_WAIT_MS;
 
-/// Runs a round in which the primary's pod is gone and the replica is behind. Returns whether the election still waits.
+/// Runs a reconcile in which the primary's pod is gone and the replica is behind. Returns whether the election still waits.
 fn waits(memory: &mut Memory, now: Now, replica_answers: bool) -> bool {
     let note = FailoverNote { began_at_ms: at(BEGIN).wall.as_millisecond(), ..FailoverNote::default() };
     let register = Register { failover: Some(note), ..register_sealed(&held_by_0(voters(&[1], 0))) };

@@ -1,4 +1,4 @@
-//! What failure detection carries from round to round. Losing it costs time and numbers in the status, never safety.
+//! What failure detection carries from one reconcile to the next. Losing it costs time and numbers in the status, never safety.
 
 use std::collections::BTreeMap;
 
@@ -51,8 +51,8 @@ pub struct AwaitedWinner {
     pub promoted_at_ms: Option<i64>,
 }
 
-/// A round that waits for a label can't watch the primary, and what it has read of the register gets too old to be replaced. So after a
-/// timeout, the rounds go straight to the Services for a while.
+/// A reconcile that waits for a label can't watch the primary, and what it has read of the register gets too old to be replaced. So after a
+/// timeout, the reconciles go straight to the Services for a while.
 #[derive(Clone, Debug)]
 pub struct LabelPause {
     /// On the monotonic clock.
@@ -62,7 +62,7 @@ pub struct LabelPause {
 }
 
 impl Memory {
-    /// Takes in what this round saw.
+    /// Takes in what this reconcile saw.
     pub fn observe(&mut self, lease: &LeaseView, observed: &Observed, now: Now) {
         let read_at_ms = if observed.read_at_ms > 0 { observed.read_at_ms } else { now.monotonic_ms };
         let view = observed.view_over(&lease.register);

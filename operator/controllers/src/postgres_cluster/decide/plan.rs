@@ -1,4 +1,4 @@
-//! What a round is to do.
+//! What a reconcile is to do.
 
 use pgherd_core::cluster::{
     election::Obstacle,

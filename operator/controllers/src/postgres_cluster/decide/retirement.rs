@@ -100,7 +100,7 @@ pub(super) fn plan_stopping(input: &PlanInput<'_>, memory: &Memory, plan: &mut P
     true
 }
 
-/// Begins the retirement, once the spec is valid, the round has nothing else to do and no other change runs.
+/// Begins the retirement, once the spec is valid, the reconcile has nothing else to do and no other change runs.
 pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) {
     let is_asked = input.cluster.retired && !input.cluster.is_stand_in;
     if !is_asked || plan.action != Action::Nothing || input.view.register.state() != RoleState::Held {

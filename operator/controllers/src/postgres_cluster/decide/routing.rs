@@ -15,7 +15,7 @@ pub struct RoleChange {
     pub role: Option<&'static str>,
 }
 
-/// The changes of this round; none when every pod has the label that it should have.
+/// The changes of this reconcile; none when every pod has the label that it should have.
 #[must_use]
 pub fn decide_roles(observed: &Observed) -> Vec<RoleChange> {
     let changes = observed.pods.iter().filter_map(|pod| {
@@ -29,7 +29,7 @@ pub fn decide_roles(observed: &Observed) -> Vec<RoleChange> {
 }
 
 /// What keeps anybody from being led to a primary that is given up. The holder's own label goes whether it was seen or not: a
-/// round may just have set it, or the watch may be late.
+/// reconcile may just have set it, or the watch may be late.
 #[must_use]
 pub fn decide_unrouted(observed: &Observed, holder: Option<&str>) -> Vec<RoleChange> {
     let leads = |pod: &&ObservedPod| pod.role.as_deref() == Some(ROLE_PRIMARY) || Some(pod.name.as_str()) == holder;
@@ -60,7 +60,7 @@ pub fn awaits_successor(observed: &Observed, pod: &ObservedPod) -> bool {
     pod.role.as_deref() == Some(ROLE_PRIMARY) && has_released && holds && is_down
 }
 
-/// A silent primary keeps its label during the round that seals, if a quorum can elect its successor in that round. Removing the label
+/// A silent primary keeps its label during the reconcile that seals, if a quorum can elect its successor in that reconcile. Removing the label
 /// first would use up the second in which kube-proxy could lead to the successor. The seal keeps it from acknowledging commits meanwhile.
 #[must_use]
 pub fn is_replaced_at_once(observed: &Observed, pod: &ObservedPod) -> bool {

@@ -1,4 +1,4 @@
-//! What is written down while the holder serves: what it is, and who may vote. One change a round.
+//! What is written down while the holder serves: what it is, and who may vote. One change a reconcile.
 
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase},
@@ -45,7 +45,7 @@ pub(super) fn decide_voter_change(input: &PlanInput<'_>, plan: &mut Plan) {
 }
 
 /// Writes wait only for the register to name a promoted standby's data, or for replicas that have their data to become voters. Each of
-/// those steps needs a round.
+/// those steps needs a reconcile.
 pub fn is_about_to_serve(input: &PlanInput<'_>) -> bool {
     let register = input.view.register;
     let is_joining = |status: &InstanceStatus| matches!(status.phase, Phase::Replica | Phase::Starting);

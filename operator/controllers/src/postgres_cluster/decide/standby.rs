@@ -50,7 +50,7 @@ fn find_own_holder<'a>(cluster: &ValidatedCluster, observed: &'a Observed) -> Op
     Some(&stored.view.register).filter(|register| register.holder.is_some())
 }
 
-/// Plans the round of a standby. False if the ordinary rules apply instead.
+/// Plans the reconcile of a standby. False if the ordinary rules apply instead.
 pub(super) fn plan_standby(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) -> bool {
     let PlanInput { cluster, observed, view, .. } = *input;
     let Some(phase) = find_phase(cluster, observed) else { return false };

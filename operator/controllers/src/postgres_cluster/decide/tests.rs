@@ -1,4 +1,4 @@
-//! The decisions over rounds made by hand.
+//! The decisions over reconciles made by hand.
 
 use std::collections::BTreeMap;
 
@@ -692,7 +692,7 @@ fn a_cluster_that_wakes_elects_nobody_before_the_last_primarys_data_is_there() {
     let mut cluster = validated(MINIMAL);
     cluster.status.conditions = vec![ready];
     // The register as the last primary left it, and a replica that is up before it.
-    let round_with = |acks, ms: u64, memory: &mut Memory, others: &[u32]| {
+    let reconcile_with = |acks, ms: u64, memory: &mut Memory, others: &[u32]| {
         let register = Register { released: true, ..held_by_0(voters(&[1, 2], acks)) };
         let pods = others
             .iter()
@@ -701,13 +701,13 @@ fn a_cluster_that_wakes_elects_nobody_before_the_last_primarys_data_is_there() {
         seen.pods.iter_mut().for_each(|pod| pod.uid.push('2'));
         decide(&cluster, &seen, memory, at(ms))
     };
-    let round = |ms, memory: &mut Memory, others: &[u32]| round_with(0, ms, memory, others);
+    let reconcile = |ms, memory: &mut Memory, others: &[u32]| reconcile_with(0, ms, memory, others);
     let mut memory = Memory::default();
     for ms in (1..200_000).step_by(1_000) {
-        let plan = round(ms, &mut memory, &[1, 2]);
+        let plan = reconcile(ms, &mut memory, &[1, 2]);
         assert!(plan.changes.wakes && plan.action == Action::Nothing, "{ms}: {plan:?}");
     }
-    let plan = round(200_001, &mut memory, &[0, 1, 2]);
+    let plan = reconcile(200_001, &mut memory, &[0, 1, 2]);
     assert!(matches!(plan.action, Action::Failover(Step::Seal { .. })), "{plan:?}");
     // After a short hibernation, the last primary's old pod may still answer. It can't be elected.
     let ending = InstanceStatus { is_ending: true, ..replica(0) };
@@ -716,15 +716,15 @@ fn a_cluster_that_wakes_elects_nobody_before_the_last_primarys_data_is_there() {
     assert!(decide(&cluster, &seen, &mut Memory::default(), at(1)).changes.wakes);
     // A volume that is lost does not keep the others for ever.
     let mut memory = Memory::default();
-    round(1, &mut memory, &[1, 2]);
-    let plan = round(300_001, &mut memory, &[1, 2]);
+    reconcile(1, &mut memory, &[1, 2]);
+    let plan = reconcile(300_001, &mut memory, &[1, 2]);
     assert!(matches!(plan.action, Action::Failover(Step::Seal { .. })), "{plan:?}");
     // It does so sooner where they have everything.
     let mut memory = Memory::default();
-    round_with(1, 1, &mut memory, &[1, 2]);
-    assert!(round_with(1, 60_000, &mut memory, &[1, 2]).changes.wakes);
-    assert!(round_with(1, 60_001, &mut memory, &[1]).changes.wakes, "one voter alone can't know");
-    let plan = round_with(1, 60_001, &mut memory, &[1, 2]);
+    reconcile_with(1, 1, &mut memory, &[1, 2]);
+    assert!(reconcile_with(1, 60_000, &mut memory, &[1, 2]).changes.wakes);
+    assert!(reconcile_with(1, 60_001, &mut memory, &[1]).changes.wakes, "one voter alone can't know");
+    let plan = reconcile_with(1, 60_001, &mut memory, &[1, 2]);
     assert!(matches!(plan.action, Action::Failover(Step::Seal { .. })), "{plan:?}");
 }
 

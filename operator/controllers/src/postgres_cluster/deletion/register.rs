@@ -21,7 +21,7 @@ use crate::{
 /// Comes before any decision on `observed`.
 ///
 /// # Errors
-/// A copied register was replaced, or could not be: the round must begin again.
+/// A copied register was replaced, or could not be: the reconcile must begin again.
 pub(in crate::postgres_cluster) async fn take_over_register(
     context: &Context,
     cluster: &ValidatedCluster,

@@ -2,17 +2,17 @@
 
 use crate::postgres_cluster::decide::{Action, ChangeKind, changes::PlannedAction};
 
-/// What a round knows about the user's spec.
+/// What a reconcile knows about the user's spec.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The spec is valid, so the round applies it.
+    /// The spec is valid, so the reconcile applies it.
     pub is_valid: bool,
     /// All objects that a new pod needs are known to exist.
     pub can_start_pods: bool,
 }
 
 impl Limits {
-    /// Whether the round may take this action.
+    /// Whether the reconcile may take this action.
     pub fn permit(self, action: &Action) -> bool {
         use ChangeKind::{Bootstrap, GiveUp, InPlace, Rebuild, Record, Regrant, Stall, Voters};
         match action {
@@ -26,7 +26,7 @@ impl Limits {
             Action::Planned(planned) => match planned {
                 // The user may have taken back the change for which these volumes would be deleted.
                 PlannedAction::Restart(restart) => self.can_start_pods && (self.is_valid || restart.claims.is_empty()),
-                // Only a round that applies the spec can make the StatefulSet again.
+                // Only a reconcile that applies the spec can make the StatefulSet again.
                 PlannedAction::ReplaceStatefulSet { .. } => self.is_valid,
                 // A check is the first step of a restore or an upgrade.
                 PlannedAction::RestartInPlace(change) => self.can_start_pods || !change.register.awaits_restart(),

@@ -30,7 +30,7 @@ fn upgraded(version: u32) -> PostgresCluster {
     object
 }
 
-/// What a round sees while shop-2 keeps the data from before the upgrade.
+/// What a reconcile sees while shop-2 keeps the data from before the upgrade.
 fn with_kept_replica() -> Observed {
     let mut seen = settled(at(1), "1", 1);
     let (former_system_id, kept) = (Some("6".to_owned()), Some(voter(2)));

@@ -1,5 +1,5 @@
 //! The user's orders: `suspend`, `restore`, `retired`, a major upgrade, and the requests in annotations. They are read from the present
-//! object in every round, even if the rest of its spec is invalid. An order that can't be read is not withdrawn.
+//! object in every reconcile, even if the rest of its spec is invalid. An order that can't be read is not withdrawn.
 
 use pgherd_core::{
     agent_api::{RecoveryTarget, RestoreQuestion},

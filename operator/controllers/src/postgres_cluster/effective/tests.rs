@@ -1,4 +1,4 @@
-//! What a round follows while the spec is invalid, with and without a last valid spec.
+//! What a reconcile follows while the spec is invalid, with and without a last valid spec.
 
 use pgherd_core::{agent_api::RestoreAnswer, postgres::timeline::TimelineId};
 use serde_json::{from_value, json};

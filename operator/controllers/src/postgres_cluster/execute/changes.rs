@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use super::{ExecuteError, Round};
+use super::{ExecuteError, Execution};
 use crate::{
     postgres_cluster::decide::{Memory, changes::PlannedAction},
     telemetry::error_chain,
 };
 
-impl Round<'_> {
+impl Execution<'_> {
     pub(super) async fn carry_out(&mut self, action: &PlannedAction, memory: &mut Memory) -> Result<(), ExecuteError> {
         match action {
             PlannedAction::HandOver(step) => self.hand_over(step, memory).await?,
@@ -24,7 +24,7 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// The round does not wait for the answer: the primary's status shows how far the archive is.
+    /// The reconcile does not wait for the answer: the primary's status shows how far the archive is.
     fn archive_now(&self) {
         let Some(primary) = self.observed.holder_pod().and_then(|pod| pod.address(self.cluster)) else { return };
         let agents = Arc::clone(&self.agents);

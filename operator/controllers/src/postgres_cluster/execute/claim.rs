@@ -15,7 +15,7 @@ use pgherd_core::{
 use pgherd_crds::names::ROLE_PRIMARY;
 use tokio::time::{Instant, sleep};
 
-use super::{AT_ONCE_MS, ExecuteError, Round};
+use super::{AT_ONCE_MS, ExecuteError, Execution};
 use crate::{
     clock::Now,
     postgres_cluster::decide::{
@@ -27,11 +27,11 @@ use crate::{
 const POLL: Duration = Duration::from_millis(50);
 /// A usual promotion ends within this time, and meanwhile the winner is asked this often.
 const AT_FIRST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(5));
-/// A winner that was promoted and lets no client in for this long is looked at by the next rounds.
+/// A winner that was promoted and lets no client in for this long is looked at by the next reconciles.
 const GATE: Duration = Duration::from_secs(3);
 /// For so long an old primary may keep its label: later it may have come back as a standby.
 const STAYS_DOWN: Duration = Duration::from_secs(1);
-/// A winner that does not answer for this long is left to the suspicion of the next rounds.
+/// A winner that does not answer for this long is left to the suspicion of the next reconciles.
 const SILENT: Duration = Duration::from_secs(5);
 /// So many candidates go into the note in the register, which is to stay small.
 const NOTED_CANDIDATES: usize = 10;
@@ -60,7 +60,7 @@ enum FormerPrimary {
     MayRun,
 }
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Makes the winner the holder, wakes everybody, waits (bounded) until it takes writes, and routes to it.
     pub(super) async fn claim(
         &mut self,
@@ -77,7 +77,7 @@ impl Round<'_> {
             return Ok(());
         }
         memory.term_since = Some((next.term, self.context.clock.now().monotonic_ms));
-        // Whatever keeps this round from its end: the winner is awaited from here on.
+        // Whatever keeps this reconcile from its end: the winner is awaited from here on.
         self.record_failover(&next, false, memory);
         self.wake_all();
         tracing::debug!(cluster = self.cluster.name, winner = winner.pod, term = next.term.0, "failover decided");
@@ -152,7 +152,7 @@ impl Round<'_> {
                     if started.elapsed() >= STAYS_DOWN {
                         self.change_roles(&self.find_routed(winner)).await?;
                     }
-                    // It lets nobody in before its voters have what it had. They may need the next rounds for that: a
+                    // It lets nobody in before its voters have what it had. They may need the next reconciles for that: a
                     // replica that is to become a voter, for example.
                     if promoted
                         && (next.quorum_to_apply().lacks_voters()

@@ -5,10 +5,10 @@ use kube::{ResourceExt, runtime::events::EventType};
 use pgherd_core::{agent_api::Bootstrap, backup::record::ClusterLocation};
 use pgherd_crds::PostgresCluster;
 
-use super::Round;
+use super::Execution;
 use crate::{kubernetes::primary::find_primary, telemetry::error_chain};
 
-impl Round<'_> {
+impl Execution<'_> {
     /// The copy goes on whatever comes of it, because it may be the way out of a fault of the source. An Event says what it may lack then.
     pub(super) async fn archive_source(&mut self) {
         let Bootstrap::Recovery { from, .. } = &self.cluster.bootstrap else { return };

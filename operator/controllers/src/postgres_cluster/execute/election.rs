@@ -1,4 +1,4 @@
-//! One round of an election. The members replay the archive only where that can change the result, so that an ordinary failover does
+//! One reconcile of an election. The members replay the archive only where that can change the result, so that an ordinary failover does
 //! not wait for the object store.
 
 use std::time::Duration;
@@ -14,16 +14,16 @@ use pgherd_core::{
 };
 use tokio::time::sleep;
 
-use super::Round;
+use super::Execution;
 use crate::postgres_cluster::{
     decide::{Memory, decide_failover_step, find_mode, is_forced},
     observe::ObservedPod,
 };
 
-/// A round waits for the fence itself if no more milliseconds are left. Another round would first wait for the silent primary's answer.
-const IN_ROUND_MS: u64 = 1_500;
+/// A reconcile waits for the fence itself if no more milliseconds are left. Another reconcile would first wait for the silent primary's answer.
+const IN_RECONCILE_MS: u64 = 1_500;
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Collects the seals of these pods. Returns their reports, and the step that follows from them.
     pub(super) async fn hold_election(
         &self,
@@ -52,7 +52,7 @@ impl Round<'_> {
         (reports, step)
     }
 
-    /// None once the former primary answers no client any more. A longer wait is left to the next rounds.
+    /// None once the former primary answers no client any more. A longer wait is left to the next reconciles.
     async fn await_fence(&self, reports: &[SealReport], seen: &LeaseView, memory: &Memory) -> Option<Step> {
         let (observation, view) = (memory.observation.as_ref()?, self.observed.view_over(&seen.register));
         let wait_ms = find_fence_wait_ms(find_mode(self.cluster), &view, reports, observation, &self.cluster.timings);
@@ -60,15 +60,15 @@ impl Round<'_> {
             return None;
         }
         let left_ms = (observation.now_ms + wait_ms).saturating_sub(self.context.clock.now().monotonic_ms);
-        if left_ms > IN_ROUND_MS {
+        if left_ms > IN_RECONCILE_MS {
             let why = "failover: waiting until the fence has stopped the former primary".to_owned();
-            return Some(Step::Wait { why, recheck_after_ms: Some(left_ms - IN_ROUND_MS) });
+            return Some(Step::Wait { why, recheck_after_ms: Some(left_ms - IN_RECONCILE_MS) });
         }
         sleep(Duration::from_millis(left_ms)).await;
         None
     }
 
-    /// A member that has not reported may have begun a long replay in this very round, which its status from before does not show.
+    /// A member that has not reported may have begun a long replay in this very reconcile, which its status from before does not show.
     async fn find_replay(
         &self,
         pods: &[String],

@@ -1,5 +1,5 @@
 //! A promotion that somebody forces while no quorum can be had: granted only for the present term, and only to who has
-//! sealed in this round.
+//! sealed in this reconcile.
 
 use kube::runtime::events::EventType;
 use pgherd_core::{
@@ -13,10 +13,10 @@ use pgherd_core::{
 };
 use pgherd_crds::names::keys;
 
-use super::{Round, claim::Winner};
+use super::{Execution, claim::Winner};
 use crate::postgres_cluster::decide::changes::{Answer, Request};
 
-impl Round<'_> {
+impl Execution<'_> {
     /// The winner by force, if there is a request that is to be granted. One that is not is answered.
     pub(super) async fn grant_force(
         &mut self,

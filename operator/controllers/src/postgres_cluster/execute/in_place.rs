@@ -10,7 +10,7 @@ use pgherd_crds::{
 };
 use serde_json::json;
 
-use super::{AT_ONCE_MS, ExecuteError, Round};
+use super::{AT_ONCE_MS, ExecuteError, Execution};
 use crate::{
     kubernetes::agent_client::AgentCallError,
     postgres_cluster::{
@@ -25,7 +25,7 @@ use crate::{
 const MAX_HELPERS: usize = 5;
 const RESTART: &str = "annotate the PostgresCluster with pgherd.dev/restart=now";
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Asks, and remembers the answer once there is one.
     pub(super) async fn check(&mut self, check: &Check, memory: &mut ChangesMemory) {
         let Some(pod) = self.observed.pod(&check.pod) else { return };
@@ -37,7 +37,7 @@ impl Round<'_> {
                 let capacity = self.observed.capacities.get(&pod.name).copied();
                 let answer = answer.map(|answer| judge_room(self.cluster, capacity, answer));
                 memory.restore = match answer.filter(|answer| *answer != RestoreAnswer::Checking) {
-                    // It is shown, and asked for again in the next regular round.
+                    // It is shown, and asked for again in the next regular reconcile.
                     Some(answer @ RestoreAnswer::Searching { .. }) => Some(Answered {
                         question: request.clone(),
                         answer,
@@ -94,7 +94,7 @@ impl Round<'_> {
         client.patch_subresource::<Pod>(namespace, pod, "ephemeralcontainers", &patch).await.map(|()| true)
     }
 
-    /// One that is there was made by an earlier round.
+    /// One that is there was made by an earlier reconcile.
     pub(super) async fn back_up(&mut self, name: &str) -> Result<(), ExecuteError> {
         let backup = build_backup(name, &self.cluster.name, &self.cluster.namespace);
         match self.context.client.create(&backup, &PostParams::default()).await {
@@ -108,7 +108,7 @@ impl Round<'_> {
     }
 }
 
-/// None where the question did not arrive: the next round asks again.
+/// None where the question did not arrive: the next reconcile asks again.
 fn read_reply<A>(pod: &ObservedPod, reply: Result<A, AgentCallError>, refused: fn(String) -> A) -> Option<A> {
     match reply {
         Ok(answer) => Some(answer),

@@ -11,7 +11,7 @@ use kube::api::{Patch, PatchParams};
 use pgherd_crds::names::{ROLE_PRIMARY, ROLE_REPLICA, ro_service, rw_service};
 use tokio::time::timeout;
 
-use super::{ExecuteError, Round};
+use super::{ExecuteError, Execution};
 use crate::{
     kubernetes::pins::{Pins, build_pin_patch, find_pin, leads_to},
     postgres_cluster::decide::{
@@ -47,7 +47,7 @@ impl PinError {
     }
 }
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Leads `-rw` to this pod alone. The labels move the route also if this fails.
     pub(super) async fn pin_route(&mut self, pod: &str) {
         if let Err(error) = self.select(ROLE_PRIMARY, Some(pod), SHORT_TIMEOUT).await {
@@ -55,7 +55,7 @@ impl Round<'_> {
         }
     }
 
-    /// If labels could not be changed in this round, it leads each Service to a pod that has its role.
+    /// If labels could not be changed in this reconcile, it leads each Service to a pod that has its role.
     pub(super) async fn route_by_name(&mut self) -> Result<(), ExecuteError> {
         if self.unchanged.is_empty() {
             return Ok(());
@@ -65,7 +65,7 @@ impl Round<'_> {
         self.set_pins(&pins, LONG_TIMEOUT).await.map_err(|source| ExecuteError::Route { label, source })
     }
 
-    /// Lets the labels decide again once they are right. Every round does this, so no pin depends on the operator that has set it.
+    /// Lets the labels decide again once they are right. Every reconcile does this, so no pin depends on the operator that has set it.
     pub(super) async fn unpin_route(&mut self, may_wait: bool) {
         let is_done = |change: &RoleChange| self.done.roles.contains_key(&change.pod);
         if !self.unchanged.is_empty() || !decide_roles(self.observed).iter().all(is_done) {

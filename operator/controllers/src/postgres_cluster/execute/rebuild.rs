@@ -7,13 +7,13 @@ use pgherd_core::cluster::{
 };
 use pgherd_crds::v1alpha1::postgres_cluster::RequestPhase;
 
-use super::Round;
+use super::Execution;
 use crate::{
     postgres_cluster::{decide::changes::Request, observe::ObservedPod},
     telemetry::error_chain,
 };
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Drops the request, then carries it out. What fails after that is answered, and not tried again.
     pub(super) async fn rebuild_instance(&mut self, request: &Request) {
         let asked = RebuildRequest::parse(&request.value);

@@ -8,14 +8,14 @@ use pgherd_core::{
 };
 use pgherd_crds::v1alpha1::postgres_cluster::{FailoverCandidate, LastFailover};
 
-use super::Round;
+use super::Execution;
 use crate::postgres_cluster::decide::{AwaitedWinner, Memory};
 
 /// A failover that was decided longer ago than this, in milliseconds, before this operator watched it is not put on record any more:
 /// its times can't be told.
 const RECORDED_WITHIN_MS: i64 = 600_000;
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Puts the failover on record that made the holder of this register, once that takes writes (`serves`) and is routed to.
     pub(super) fn record_failover(&self, register: &Register, serves: bool, memory: &mut Memory) {
         let known = [&self.cluster.status.last_failover, &memory.last_failover];
@@ -27,7 +27,7 @@ impl Round<'_> {
         let promoted_at_ms = memory.awaited_winner.and_then(|winner| winner.promoted_at_ms);
         let (Some(promoted_at_ms), true) = (promoted_at_ms, self.is_routed(register)) else { return };
         if let Some(mut record) = build_record(register, promoted_at_ms, now_ms) {
-            // The rounds can't see this, because the holder serves and stops within one of them.
+            // The reconciles can't see this, because the holder serves and stops within one of them.
             let served = memory.changes.served_until_ms.take().filter(|(term, _)| term.next() == register.term);
             let pause_ms = served.map(|(_, at_ms)| self.context.clock.now().monotonic_ms.saturating_sub(at_ms));
             record.without_writes_ms = pause_ms.and_then(|ms| i64::try_from(ms).ok());
@@ -36,7 +36,7 @@ impl Round<'_> {
         }
     }
 
-    /// `<cluster>-rw` leads to the holder, from this round or from before.
+    /// `<cluster>-rw` leads to the holder, from this reconcile or from before.
     fn is_routed(&self, register: &Register) -> bool {
         let Some(holder) = &register.holder else { return false };
         let label = match self.done.roles.get(&holder.pod) {

@@ -3,18 +3,18 @@
 use pgherd_core::cluster::register::{LeaseView, Register};
 use pgherd_protocol::lease::StoredRegister;
 
-use super::{AT_ONCE_MS, ExecuteError, Round};
+use super::{AT_ONCE_MS, ExecuteError, Execution};
 use crate::kubernetes::register::{RegisterClient, WriteOutcome, build_lease};
 
 /// Tries of a write that a renewal can get in the way of. With a slow API server, more than half of the tries meet one.
 const ATTEMPTS: usize = 4;
 
-impl Round<'_> {
+impl Execution<'_> {
     pub(super) fn registers(&self) -> RegisterClient {
         RegisterClient::new(self.context.client.clone(), &self.cluster.namespace)
     }
 
-    /// Makes an empty register. It is older than every volume claim of a new cluster, which is how later rounds know
+    /// Makes an empty register. It is older than every volume claim of a new cluster, which is how later reconciles know
     /// that a claim is new.
     pub(super) async fn create_register(&mut self) -> Result<(), ExecuteError> {
         let lease = build_lease(&self.cluster.owner, &self.cluster.pods.labels, &self.cluster.timings)?;

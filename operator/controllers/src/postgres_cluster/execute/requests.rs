@@ -12,19 +12,19 @@ use pgherd_crds::{
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::Round;
+use super::Execution;
 use crate::{
     kubernetes::{answers::is_denial, client::build_json_patch},
     postgres_cluster::decide::changes::{Answer, Request},
     telemetry::error_chain,
 };
 
-/// How often a removal is tried before the next round has to.
+/// How often a removal is tried before the next reconcile has to.
 const TRIES: u32 = 3;
 /// Between two tries.
 const PAUSE: Duration = Duration::from_millis(100);
 
-impl Round<'_> {
+impl Execution<'_> {
     /// True if the request is there now, and can be removed. Asked by a patch that changes nothing: a request that could
     /// not be removed would be carried out again and again.
     pub(super) async fn request_stands(&self, request: &Request) -> bool {

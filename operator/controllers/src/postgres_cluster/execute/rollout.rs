@@ -7,7 +7,7 @@ use kube::{
 };
 use serde_json::json;
 
-use super::{AT_ONCE_MS, ExecuteError, Round};
+use super::{AT_ONCE_MS, ExecuteError, Execution};
 use crate::{
     kubernetes::answers::is_gone_or_changed,
     postgres_cluster::{
@@ -18,7 +18,7 @@ use crate::{
     telemetry::error_chain,
 };
 
-impl Round<'_> {
+impl Execution<'_> {
     pub(super) async fn resize_pod(&mut self, resize: &PodResize, memory: &mut RolloutMemory) {
         let (PodRestart { pod, uid, .. }, subresource, patch) = match resize {
             PodResize::Await { .. } | PodResize::Refused { .. } => return,
@@ -77,7 +77,7 @@ impl Round<'_> {
         Ok(())
     }
 
-    /// Deletes the StatefulSet and leaves its pods alone; the next round makes it anew, and it takes them over.
+    /// Deletes the StatefulSet and leaves its pods alone; the next reconcile makes it anew, and it takes them over.
     pub(super) async fn replace_stateful_set(&mut self, uid: &str) {
         let preconditions = Some(Preconditions { uid: Some(uid.to_owned()), resource_version: None });
         let params = DeleteParams { preconditions, ..DeleteParams::orphan() };

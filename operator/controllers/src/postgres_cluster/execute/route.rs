@@ -1,5 +1,5 @@
 //! Role labels on pods, which decide where `<cluster>-rw` and `<cluster>-ro` lead. A policy may refuse them, and a webhook may have been on
-//! the very node that is lost. Then [`super::pin`] leads the Services by name, and each round tries the labels again.
+//! the very node that is lost. Then [`super::pin`] leads the Services by name, and each reconcile tries the labels again.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,7 +12,7 @@ use pgherd_crds::names::{ROLE_PRIMARY, keys};
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 
-use super::{ExecuteError, Round};
+use super::{ExecuteError, Execution};
 use crate::{
     postgres_cluster::decide::{Action, Plan, RoleChange, memory::LabelPause, pins::Labelled},
     telemetry::error_chain,
@@ -34,14 +34,14 @@ pub(super) enum LabelError {
     TimedOut,
 }
 
-/// The labels that this round could not change.
+/// The labels that this reconcile could not change.
 #[derive(Debug, Default)]
 pub(super) struct Unchanged {
     /// The label that each of these pods needs.
     needs: BTreeMap<String, Option<&'static str>>,
-    /// A request has timed out, so the round waits for no further one.
+    /// A request has timed out, so the reconcile waits for no further one.
     hangs: bool,
-    /// A request of an earlier round has timed out, and this round tries none.
+    /// A request of an earlier reconcile has timed out, and this reconcile tries none.
     is_paused: bool,
 }
 
@@ -57,14 +57,14 @@ pub fn build_role_patch(uid: &str, role: Option<&str>) -> Value {
     json!({"metadata": {"uid": uid, "labels": {keys::ROLE: role}}})
 }
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Clients reach the primary, and nothing else is to be done. Only then does a slow webhook get its time.
     fn is_calm(&self, plan: &Plan) -> bool {
         let is_served = |pod| self.observed.is_routed_to(pod) && self.observed.admitting_primary().is_some();
         plan.action == Action::Nothing && self.observed.holder_pod().map_or(self.cluster.standby.is_some(), is_served)
     }
 
-    /// Begins the round. After its pause, a label that has timed out is tried again only in a calm round.
+    /// Begins the reconcile. After its pause, a label that has timed out is tried again only in a calm reconcile.
     pub(super) fn keep_pause(&mut self, plan: &Plan, pause: Option<&LabelPause>) {
         let now_ms = self.context.clock.now().monotonic_ms;
         if let Some(pause) = pause.filter(|pause| now_ms < pause.until_ms || !self.is_calm(plan)) {
@@ -73,7 +73,7 @@ impl Round<'_> {
         }
     }
 
-    /// Ends the round. If the Services have failed too, the labels may be the only way, and get no pause.
+    /// Ends the reconcile. If the Services have failed too, the labels may be the only way, and get no pause.
     pub(super) fn note_pause(&mut self, outcome: &Result<(), ExecuteError>, pause: &mut Option<LabelPause>) {
         if !self.unchanged.hangs || matches!(outcome, Err(ExecuteError::Route { .. })) {
             *pause = None;
@@ -107,11 +107,11 @@ impl Round<'_> {
         }
     }
 
-    /// Tries one change, unless this round has done so.
+    /// Tries one change, unless this reconcile has done so.
     async fn label_within(&mut self, change: &RoleChange, limit: Duration) {
         let is_primary = change.role == Some(ROLE_PRIMARY);
         if is_primary {
-            // The round may have elected another primary since it tried to label one.
+            // The reconcile may have elected another primary since it tried to label one.
             let others =
                 self.unchanged.needs.iter_mut().filter(|(pod, needs)| **pod != change.pod && **needs == change.role);
             others.for_each(|(_, needs)| *needs = None);
@@ -134,7 +134,7 @@ impl Round<'_> {
                     return;
                 }
                 Err(error) => {
-                    // The API server may give up on a webhook before this round does.
+                    // The API server may give up on a webhook before this reconcile does.
                     self.unchanged.hangs |= began.elapsed() >= SHORT_TIMEOUT;
                     self.note_failure(&change.pod, &error);
                 }
@@ -151,7 +151,7 @@ impl Round<'_> {
         }
     }
 
-    /// The labels as they are after the changes of this round so far.
+    /// The labels as they are after the changes of this reconcile so far.
     pub(super) fn list_labels(&self) -> Vec<Labelled<'_>> {
         let pods = self.observed.pods.iter().map(|pod| {
             let has = self.done.roles.get(&pod.name).unwrap_or(&pod.role).as_deref();

@@ -20,7 +20,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
-use super::{ExecuteError, Round};
+use super::{ExecuteError, Execution};
 use crate::{
     kubernetes::agent_client::AgentCallError,
     postgres_cluster::{
@@ -42,7 +42,7 @@ const GRACE_WITHOUT_QUORUM: Duration = Duration::from_secs(2);
 /// others need.
 const HOLDER_LATER: Duration = Duration::from_millis(500);
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Writes `sealTerm`. None if the register changed since it was decided on: a
     /// holder that renewed is not suspected any more.
     pub(super) async fn seal_register(

@@ -1,5 +1,5 @@
 //! A planned change of the primary: the holder is asked by the register to stop, waited for, and followed by the usual
-//! failover in the same round, so that clients miss as little as possible. A holder that does not stop goes on.
+//! failover in the same reconcile, so that clients miss as little as possible. A holder that does not stop goes on.
 //!
 //! The label of the holder stays until its successor gets one, since the holder is down in between and stays so. Where its
 //! acknowledgement is needed it comes back as a standby at once: then its label goes when it is about to stop (docs/developers/decisions.md, no. 6).
@@ -12,7 +12,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::SwitchoverStatus;
 use pgherd_protocol::lease::StoredRegister;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{AT_ONCE_MS, ExecuteError, Round};
+use super::{AT_ONCE_MS, ExecuteError, Execution};
 use crate::{
     postgres_cluster::decide::{
         Memory,
@@ -26,10 +26,10 @@ use crate::{
 const POLL: Duration = Duration::from_millis(50);
 /// An answer that takes longer is asked for anew.
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long one round waits: failure detection must not go blind meanwhile.
+/// How long one reconcile waits: failure detection must not go blind meanwhile.
 const SLICE: Duration = Duration::from_secs(2);
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Carries out one step, and what follows from it.
     pub(super) async fn hand_over(&mut self, step: &SwitchoverStep, memory: &mut Memory) -> Result<(), ExecuteError> {
         self.done.requeue_after_ms = AT_ONCE_MS;
@@ -91,7 +91,7 @@ impl Round<'_> {
         }
     }
 
-    /// A user's request is refused if the answer is final. Otherwise the next round tries again.
+    /// A user's request is refused if the answer is final. Otherwise the next reconcile tries again.
     async fn hold_back(&mut self, request: Option<&Request>, error: ExecuteError) -> Result<(), ExecuteError> {
         let is_final = matches!(&error, ExecuteError::Route { source, .. } if source.is_refusal());
         let Some(request) = request.filter(|_| is_final) else { return Err(error) };

@@ -111,8 +111,8 @@ impl Shop {
         (0..3).map(view).collect()
     }
 
-    /// One round of an operator with this memory, a second after the last one.
-    async fn round(&mut self, memory: &mut Memory, change: impl FnOnce(&mut Observed)) -> Option<Executed> {
+    /// One reconcile of an operator with this memory, a second after the last one.
+    async fn reconcile(&mut self, memory: &mut Memory, change: impl FnOnce(&mut Observed)) -> Option<Executed> {
         self.now_ms += 1_000;
         let client = client(&self.api);
         let (context, mut cluster) = (context(&client), validated(self.spec));
@@ -125,11 +125,11 @@ impl Shop {
         execute(&context, &cluster, &issue_identity(&self.pki), &seen, &plan, memory).await.ok()
     }
 
-    /// A few rounds of a new operator.
+    /// A few reconciles of a new operator.
     async fn settle(&mut self) -> Memory {
         let mut memory = Memory::default();
         for _ in 0..8 {
-            self.round(&mut memory, |_| {}).await;
+            self.reconcile(&mut memory, |_| {}).await;
         }
         memory
     }
@@ -168,12 +168,12 @@ async fn serve(pki: &Pki, api: &Arc<Mutex<Api>>, net: u8, ordinal: u32, manners:
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
-async fn a_switchover_goes_from_the_request_to_the_route_in_one_round() {
+async fn a_switchover_goes_from_the_request_to_the_route_in_one_reconcile() {
     for (net, spec, acks) in [(11, REQUIRED, 1), (12, OFF, 0)] {
         let mut shop = Shop::new(net, spec, voters(&[1, 2], acks), [WELL; 3]).await;
         shop.ask(keys::SWITCHOVER, "shop-2");
         let mut memory = Memory::default();
-        let done = shop.round(&mut memory, |_| {}).await.unwrap();
+        let done = shop.reconcile(&mut memory, |_| {}).await.unwrap();
         let log: Vec<String> = shop.log().into_iter().filter(|line| line != "removed pgherd.dev/switchover").collect();
         let wanted = [
             "asked shop-0 for shop-2",
@@ -217,7 +217,7 @@ async fn no_service_changes_before_the_successor_serves_unless_commits_need_the_
     for (net, spec, acks, wanted) in [(52, REQUIRED, 1, &spared[..]), (53, both, 2, &needed)] {
         let mut shop = Shop::new(net, spec, voters(&[1, 2], acks), [announces, WELL, WELL]).await;
         shop.ask(keys::SWITCHOVER, "shop-2");
-        shop.round(&mut Memory::default(), |_| {}).await;
+        shop.reconcile(&mut Memory::default(), |_| {}).await;
         let log: Vec<String> = shop.log().into_iter().filter(|line| line != "removed pgherd.dev/switchover").collect();
         assert_eq!(log, wanted);
     }
@@ -228,7 +228,7 @@ async fn after_a_crash(net: u8, number: usize, written: bool) -> (Shop, Memory) 
     let mut shop = Shop::new(net, REQUIRED, voters(&[1, 2], 1), [WELL; 3]).await;
     shop.ask(keys::SWITCHOVER, "any");
     shop.api.lock().unwrap().fails = Some((number, written));
-    shop.round(&mut Memory::default(), |_| {}).await;
+    shop.reconcile(&mut Memory::default(), |_| {}).await;
     shop.api.lock().unwrap().fails = None;
     let memory = shop.settle().await;
     (shop, memory)
@@ -268,7 +268,7 @@ async fn a_request_that_is_gone_when_it_is_to_be_carried_out_is_left_alone() {
     assert!(matches!(plan.action, Action::Planned(PlannedAction::HandOver(_))), "{:?}", plan.action);
     execute(&context, &cluster, &issue_identity(&shop.pki), &seen, &plan, &mut memory).await.unwrap();
     assert_eq!(shop.register(), held_by_0(voters(&[1, 2], 1)));
-    shop.round(&mut memory, |_| {}).await;
+    shop.reconcile(&mut memory, |_| {}).await;
     assert!(shop.log().is_empty(), "{:?}", shop.log());
 }
 
@@ -287,11 +287,11 @@ async fn a_target_that_is_behind_is_waited_for_and_refused_after_a_minute() {
     let mut memory = Memory::default();
     for _ in 0..60 {
         shop.api.lock().unwrap().renew();
-        shop.round(&mut memory, behind).await;
+        shop.reconcile(&mut memory, behind).await;
     }
     assert!(shop.log().is_empty(), "{:?}", shop.log());
     shop.api.lock().unwrap().renew();
-    shop.round(&mut memory, behind).await;
+    shop.reconcile(&mut memory, behind).await;
     assert_eq!(shop.log(), ["removed pgherd.dev/switchover"]);
     assert_eq!(shop.register(), held_by_0(voters(&[1, 2], 1)));
 }
@@ -302,7 +302,7 @@ async fn a_target_that_makes_no_sense_is_refused_at_once() {
     for (net, target) in [(15, "shop-0"), (16, "shop-9")] {
         let mut shop = Shop::new(net, REQUIRED, voters(&[1, 2], 1), [WELL; 3]).await;
         shop.ask(keys::SWITCHOVER, target);
-        shop.round(&mut Memory::default(), |_| {}).await;
+        shop.reconcile(&mut Memory::default(), |_| {}).await;
         assert_eq!(shop.log(), ["removed pgherd.dev/switchover"]);
         assert!(!shop.register().is_sealing());
     }
@@ -324,7 +324,7 @@ async fn when_the_target_dies_midway_another_one_takes_over_or_the_old_primary_g
     for (net, spec, acks, other, winner) in cases {
         let mut shop = Shop::new(net, spec, voters(&[1, 2], acks), [WELL, other, silent]).await;
         shop.ask(keys::SWITCHOVER, "shop-2");
-        shop.round(&mut Memory::default(), |_| {}).await;
+        shop.reconcile(&mut Memory::default(), |_| {}).await;
         let register = shop.register();
         let holder = register.holder.as_ref().map(|holder| holder.pod.as_str());
         assert_eq!((register.term, holder, register.handover), (Term(2), Some(winner), None), "{:?}", shop.log());
@@ -338,12 +338,12 @@ async fn a_primary_that_does_not_stop_goes_on_after_thirty_seconds() {
     let mut shop = Shop::new(40, REQUIRED, voters(&[1, 2], 1), [stubborn, WELL, WELL]).await;
     shop.ask(keys::SWITCHOVER, "shop-1");
     let mut memory = Memory::default();
-    shop.round(&mut memory, |_| {}).await;
+    shop.reconcile(&mut memory, |_| {}).await;
     assert!(shop.register().handover.is_some());
     // The clock of the decisions is the test's own.
     memory.changes.switchover_since_ms = Some(0);
     shop.now_ms = 30_000;
-    let done = shop.round(&mut memory, |_| {}).await.unwrap();
+    let done = shop.reconcile(&mut memory, |_| {}).await.unwrap();
     assert_eq!(shop.register(), held_by_0(voters(&[1, 2], 1)));
     assert_eq!(done.switchover.unwrap().phase.as_str(), "Withdrawn");
     assert_eq!(shop.api.lock().unwrap().roles["shop-0"].as_deref(), Some("primary"), "it never stopped serving");
@@ -355,11 +355,11 @@ async fn the_primary_of_a_node_that_is_drained_moves_to_a_node_that_is_not() {
     let mut shop = Shop::new(41, REQUIRED, voters(&[1, 2], 1), [WELL; 3]).await;
     let drained = |seen: &mut Observed| seen.draining = Some(["node-0".to_owned(), "node-1".to_owned()].into());
     let mut memory = Memory::default();
-    shop.round(&mut memory, drained).await;
+    shop.reconcile(&mut memory, drained).await;
     let record = memory.last_failover.clone().unwrap();
     assert_eq!((record.to.as_str(), record.reason.as_str()), ("shop-2", "node node-0 is being drained"));
     for _ in 0..3 {
-        shop.round(&mut memory, drained).await;
+        shop.reconcile(&mut memory, drained).await;
     }
     assert_eq!(shop.register().term, Term(2), "it stays there");
 }
@@ -381,7 +381,7 @@ async fn a_scale_down_below_the_primary_moves_the_role_to_a_lower_ordinal_first(
         api.roles = [("shop-2".to_owned(), Some("primary".to_owned()))].into();
     }
     let mut memory = Memory::default();
-    shop.round(&mut memory, |_| {}).await;
+    shop.reconcile(&mut memory, |_| {}).await;
     let record = memory.last_failover.unwrap();
     assert_eq!((record.from.as_str(), record.to.as_str()), ("shop-2", "shop-0"));
     assert!(record.reason.contains("scaled down to 2"), "{}", record.reason);
@@ -403,7 +403,7 @@ async fn a_forced_promotion_needs_a_blocked_failover_and_the_present_term() {
                 pod.answer = None;
             }
         };
-        let done = shop.round(&mut memory, blocked).await.unwrap();
+        let done = shop.reconcile(&mut memory, blocked).await.unwrap();
         assert_eq!(shop.register().term, Term(term), "{request}: {:?}", shop.log());
         assert!(shop.api.lock().unwrap().requests.is_empty(), "{request}");
         assert_eq!(done.blocked.is_some(), term == 1, "{request}");
@@ -435,7 +435,7 @@ async fn where_too_few_answer_to_begin_an_election_a_forced_promotion_begins_one
             }
         };
         let mut memory = Memory::default();
-        let done = shop.round(&mut memory, two_are_away).await.unwrap();
+        let done = shop.reconcile(&mut memory, two_are_away).await.unwrap();
         assert_eq!(shop.register().term, Term(term), "{request:?}: {:?}", shop.log());
         assert!(shop.api.lock().unwrap().requests.is_empty(), "{request:?}");
         // Only a request of this term begins one; that for a pod which does not answer is refused then.
@@ -480,10 +480,10 @@ async fn where_the_same_instance_is_chosen_in_vain_a_forced_promotion_waits_for_
         shop.api.lock().unwrap().lease = lease;
     };
     put(&shop, &chosen);
-    shop.round(&mut memory, stuck).await.unwrap();
+    shop.reconcile(&mut memory, stuck).await.unwrap();
     assert!(shop.api.lock().unwrap().requests.contains_key(keys::FORCE_PROMOTE), "{:?}", shop.log());
     put(&shop, &Register { seal_term: Term(2), ..chosen });
-    shop.round(&mut memory, stuck).await.unwrap();
+    shop.reconcile(&mut memory, stuck).await.unwrap();
     let holder = shop.register().holder.unwrap().pod;
     assert_eq!((holder.as_str(), shop.register().term), ("shop-2", Term(2)), "{:?}", shop.log());
     assert!(shop.api.lock().unwrap().requests.is_empty());
@@ -525,7 +525,7 @@ async fn warming_delays_a_switchover_for_a_bounded_time_and_never_changes_its_ou
                 });
                 show_warming(seen, if second == 0 { Warming::Idle } else { later });
             };
-            shop.round(&mut memory, change).await.unwrap();
+            shop.reconcile(&mut memory, change).await.unwrap();
         }
         let record = memory.last_failover.unwrap();
         assert_eq!((record.to.as_str(), record.planned), ("shop-1", Some(true)), "case {net}");
@@ -539,9 +539,9 @@ async fn a_failover_does_not_wait_for_warming() {
     shop.ask(keys::SWITCHOVER, "shop-2");
     let mut memory = Memory::default();
     let hangs = |seen: &mut Observed| show_warming(seen, Warming::Reading { percent: 10 });
-    shop.round(&mut memory, hangs).await.unwrap();
+    shop.reconcile(&mut memory, hangs).await.unwrap();
     assert_eq!(shop.register().term, Term(1));
     shop.api.lock().unwrap().release();
-    shop.round(&mut memory, hangs).await.unwrap();
+    shop.reconcile(&mut memory, hangs).await.unwrap();
     assert_eq!(memory.last_failover.unwrap().to, "shop-1");
 }

@@ -224,7 +224,7 @@ pub(super) fn at_address(net: u8, mut pod: ObservedPod) -> ObservedPod {
     pod
 }
 
-/// What a round sees of the API, with these pods.
+/// What a reconcile sees of the API, with these pods.
 pub(super) async fn see(client: &Client, read_at_ms: u64, pods: Vec<ObservedPod>) -> Observed {
     let register = RegisterClient::new(context(client).client, "web").read("shop").await.unwrap();
     Observed { register, read_at_ms, pods, ..Observed::default() }
@@ -241,7 +241,7 @@ fn pods_without_primary(net: u8) -> Vec<ObservedPod> {
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs several loopback addresses")]
-async fn a_lost_primary_is_sealed_and_replaced_by_the_furthest_and_the_route_moves_in_one_round() {
+async fn a_lost_primary_is_sealed_and_replaced_by_the_furthest_and_the_route_moves_in_one_reconcile() {
     let pki = Pki::default();
     let api = Api::with(&held_by_0(voters(&[1, 2], 1)));
     serve_agent(&pki, &api, 1, 1, 0x300_0000).await;

@@ -7,7 +7,7 @@ use kube::{
 };
 use pgherd_core::cluster::removal::volumes::UnarchivedWal;
 
-use super::Round;
+use super::Execution;
 use crate::{
     kubernetes::answers::is_gone,
     postgres_cluster::{
@@ -19,7 +19,7 @@ use crate::{
     telemetry::error_chain,
 };
 
-impl Round<'_> {
+impl Execution<'_> {
     /// Whether the pod may end now, and these claims go with it; an Event says why not.
     pub(super) async fn may_restart(&mut self, restart: &PodRestart) -> bool {
         let allowed = match restart.claims.iter().any(Claim::has_volume) {

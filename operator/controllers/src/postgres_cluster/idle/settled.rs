@@ -1,4 +1,4 @@
-//! Whether a round has left nothing to do, and nothing that it counts seconds for.
+//! Whether a reconcile has left nothing to do, and nothing that it counts seconds for.
 
 use pgherd_core::cluster::view::ClusterView;
 use pgherd_crds::{

@@ -187,7 +187,7 @@ async fn a_secret_of_the_pods_that_is_deleted_later_is_reported_without_a_change
     let mut memory = MissingMemory { generation, needed, ..MissingMemory::default() };
     assert!(
         memory.observe(&client, Slowdown::NONE, &cluster, at(30_000)).await.is_complete,
-        "it does not ask in every round"
+        "it does not ask in every reconcile"
     );
     let problems = memory.observe(&client, Slowdown::NONE, &cluster, at(60_000)).await.problems;
     assert!(matches!(&problems[..], [only] if only.message.contains("vault")), "{problems:?}");

@@ -21,10 +21,10 @@ use crate::{clock::Now, context::Context, kubernetes::events::EventType};
 
 /// Between two looks, in milliseconds.
 const RECHECK_MS: u64 = 30_000;
-/// A look is part of a round, and the next round must not wait for an API server that does not answer.
+/// A look is part of a reconcile, and the next reconcile must not wait for an API server that does not answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// What is remembered between rounds.
+/// What is remembered between reconciles.
 #[derive(Debug, Default)]
 pub struct MonitoringMemory {
     looked: Option<LastCheck>,

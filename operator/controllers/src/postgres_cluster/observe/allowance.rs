@@ -63,7 +63,7 @@ pub(super) fn observe_allowance(stores: &Stores, cluster: &ValidatedCluster) -> 
     }
 }
 
-/// It does not ask for the Deployment, because the first rounds don't wait for that watch.
+/// It does not ask for the Deployment, because the first reconciles don't wait for that watch.
 fn pools_transactions(stores: &Stores, cluster: &ValidatedCluster, target: PoolerTarget) -> bool {
     let map = stores.config_maps.get(&cluster.namespace, &pooler_name(&cluster.name, target));
     let config = map.and_then(|map| serde_json::from_str(map.data.as_ref()?.get(PoolerConfig::KEY)?).ok());

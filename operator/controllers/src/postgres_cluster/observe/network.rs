@@ -22,7 +22,7 @@ pub struct Neighbours {
     pub pod_labels: Vec<BTreeMap<String, String>>,
 }
 
-/// A change of these objects does not wake an idle cluster. It takes effect with the next round, within about 30 seconds.
+/// A change of these objects does not wake an idle cluster. It takes effect with the next reconcile, within about 30 seconds.
 #[must_use]
 pub fn observe_neighbours(stores: &Stores, cluster: &ValidatedCluster) -> Neighbours {
     let (namespace, name) = (&cluster.namespace, &cluster.name);

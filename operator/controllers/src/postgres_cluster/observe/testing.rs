@@ -1,4 +1,4 @@
-//! A cluster `shop` made by hand, as a round would see it: a register, pods and what their agents say.
+//! A cluster `shop` made by hand, as a reconcile would see it: a register, pods and what their agents say.
 
 use jiff::Timestamp;
 use pgherd_core::{
@@ -223,7 +223,7 @@ pub(crate) fn make_outdated(pod: &mut ObservedPod) {
     pod.answer = Some(serde_json::from_value(sent).unwrap());
 }
 
-/// A round at `now` that read this register at this version.
+/// A reconcile at `now` that read this register at this version.
 pub(crate) fn observed(now: Now, register: &Register, version: &str, pods: Vec<ObservedPod>) -> Observed {
     let stored = stored_for_test(register, version, Lsn(0x300_0000), at(0).wall);
     Observed { register: Some(stored), read_at_ms: now.monotonic_ms, pods, ..Observed::default() }

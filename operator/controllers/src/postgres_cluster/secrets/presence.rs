@@ -18,7 +18,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 pub struct Presence(Option<AbortOnDropHandle<()>>);
 
 impl Presence {
-    /// Starts to look, unless it does already. A missing Secret causes a round.
+    /// Starts to look, unless it does already. A missing Secret causes a reconcile.
     pub fn watch(&mut self, context: &Arc<Context>, cluster: &PostgresCluster) {
         if self.0.is_some() {
             return;

@@ -1,4 +1,4 @@
-//! When clients could write, over the rounds. It is for the status alone: no decision reads it.
+//! When clients could write, over the reconciles. It is for the status alone: no decision reads it.
 
 use jiff::Timestamp;
 
@@ -16,7 +16,7 @@ pub struct Availability {
     outage: Option<Outage>,
 }
 
-/// The last round in which commits worked.
+/// The last reconcile in which commits worked.
 #[derive(Debug)]
 struct Served {
     pod_uid: String,
@@ -42,7 +42,7 @@ impl Availability {
         Self { endpoint: Some((pod_uid.to_owned(), 0)), ..Self::default() }
     }
 
-    /// Takes in the end of a round for a cluster that is to have so many instances.
+    /// Takes in the end of a reconcile for a cluster that is to have so many instances.
     pub fn observe(&mut self, instances: u32, observed: &Observed, now: Now) {
         if instances == 0 {
             // The time asleep is no outage.
@@ -60,7 +60,7 @@ impl Availability {
         let (Some(pod), Some(view)) = (routed, commits) else { return };
         let (term, mut at_ms) = (view.register.term.0, observed.read_at_ms);
         if let Some(before) = self.served.as_ref().filter(|before| before.term != term) {
-            // This round may have promoted it, long after it read the register.
+            // This reconcile may have promoted it, long after it read the register.
             at_ms = now.monotonic_ms;
             let pod_is_gone = observed.pods.iter().all(|pod| pod.uid != before.pod_uid || pod.terminating);
             self.outage = Some(Outage { term, took_ms: at_ms.saturating_sub(before.at_ms), pod_is_gone });
@@ -69,7 +69,7 @@ impl Availability {
         self.served = Some(Served { pod_uid: pod.uid.clone(), term, at_ms, first_at });
     }
 
-    /// Nothing has changed between the last round and this time.
+    /// Nothing has changed between the last reconcile and this time.
     pub fn extend(&mut self, until_ms: u64) {
         if let Some(served) = &mut self.served {
             served.at_ms = served.at_ms.max(until_ms);

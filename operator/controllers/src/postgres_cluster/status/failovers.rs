@@ -119,7 +119,7 @@ pub(super) fn build_election(input: &StatusInput<'_>, is_blocked: bool) -> Optio
         .filter(|status| status.postgres_up && status.system_id == register.system_id)
         .filter_map(|status| Some((status, status.member.as_ref()?, status.history.as_ref()?.timeline)))
         .collect();
-    // A position that still moves would be a new status in each round.
+    // A position that still moves would be a new status in each reconcile.
     let end = |status: &InstanceStatus| (!status.is_primary && !receives(status)).then_some(status.received_lsn);
     answers.sort_by_key(|(status, _, timeline)| Reverse((*timeline, end(status).is_none(), end(status))));
     let holder = register.holder.iter().filter_map(|holder| Some((holder.member.as_ref()?, &holder.pod)));

@@ -42,7 +42,7 @@ pub(super) const TOLERATED_SILENCE_MS: u64 = 5_000;
 pub struct StatusInput<'a> {
     /// The cluster; its published status too.
     pub cluster: &'a ValidatedCluster,
-    /// What was seen, and what the round has changed since.
+    /// What was seen, and what the reconcile has changed since.
     pub observed: &'a Observed,
     /// What was decided.
     pub plan: &'a Plan,
@@ -56,7 +56,7 @@ pub struct StatusInput<'a> {
     pub scripts: Option<&'a ScriptsVerdict>,
     /// How `spec.backup.mirror` stands; none without one.
     pub mirror: Option<&'a MirrorStatus>,
-    /// How the migration stands now. The published status can be a round behind.
+    /// How the migration stands now. The published status can be a reconcile behind.
     pub migration: Option<&'a MigrationStatus>,
     /// What is known of the server of `connectionSecretRef`.
     pub source: &'a SourceFindings,
@@ -72,7 +72,7 @@ pub struct StatusInput<'a> {
 }
 
 impl StatusInput<'_> {
-    /// The last change that instances restart for: as decided in this round, else as published.
+    /// The last change that instances restart for: as decided in this reconcile, else as published.
     pub(super) fn rollout(&self) -> Option<&RolloutStatus> {
         self.plan.changes.rollout.as_ref().or(self.cluster.status.rollout.as_ref())
     }
@@ -193,7 +193,7 @@ impl StatusInput<'_> {
         !self.primary_available() && others.into_iter().all(|other| Some(other) == member)
     }
 
-    /// Nobody serves, and this round had nothing to do about it yet.
+    /// Nobody serves, and this reconcile had nothing to do about it yet.
     pub(super) fn waits_for_primary(&self) -> bool {
         let sealing = self.observed.register().is_some_and(|register| register.is_sealing());
         !self.primary_available() && !sealing && self.plan.action == Action::Nothing
@@ -210,7 +210,7 @@ impl StatusInput<'_> {
     }
 
     fn lease_is_fresh(&self) -> bool {
-        // What was written in this round is fresh.
+        // What was written in this reconcile is fresh.
         let written = self.executed.is_some_and(|executed| executed.register.is_some());
         let observation = self.memory.observation.as_ref();
         written || observation.is_some_and(|seen| seen.lease_unchanged_ms() < self.cluster.timings.take_over_ms)
@@ -223,7 +223,7 @@ impl StatusInput<'_> {
         changes.upgrade.as_ref().filter(|upgrade| has_turn && upgrade.phase == UpgradePhase::Pending)
     }
 
-    /// The requests that this round has answered.
+    /// The requests that this reconcile has answered.
     pub(super) fn answers(&self) -> &[RequestStatus] {
         self.executed.map(|executed| executed.requests.as_slice()).unwrap_or_default()
     }
@@ -240,7 +240,7 @@ impl StatusInput<'_> {
         self.cluster.status.members.iter().find(|member| member.pod == pod)
     }
 
-    /// What the round waits for or does, without numbers that change from round to round.
+    /// What the reconcile waits for or does, without numbers that change from one reconcile to the next.
     pub(super) fn note(&self) -> Option<String> {
         let executed = self.executed.and_then(|executed| executed.note.as_deref());
         executed.or(self.plan.note.as_deref()).map(without_duration)

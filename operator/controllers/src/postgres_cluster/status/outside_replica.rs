@@ -6,7 +6,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::{OutsideReplicaState, OutsideReplic
 
 use super::input::StatusInput;
 
-/// The position of a replica that keeps up changes all the time, which is not worth a write in each round.
+/// The position of a replica that keeps up changes all the time, which is not worth a write in each reconcile.
 const RENEW_AFTER: SignedDuration = SignedDuration::from_secs(10);
 
 /// What was published stays while the primary does not say, as during a failover.

@@ -1,4 +1,4 @@
-//! Statuses for a round that ends early or late: a few conditions change, and the rest stays.
+//! Statuses for a reconcile that ends early or late: a few conditions change, and the rest stays.
 
 use pgherd_crds::{
     PostgresCluster, PostgresClusterStatus, Reason,
@@ -48,7 +48,7 @@ pub fn build_waiting_status(
     replace_conditions(cluster, None, &pressing, now)
 }
 
-/// The status in the middle of a round that replaces the primary. None if the published one shows the outage already.
+/// The status in the middle of a reconcile that replaces the primary. None if the published one shows the outage already.
 #[must_use]
 pub fn build_outage_status(cluster: &PostgresCluster, reason: Reason, now: Now) -> Option<PostgresClusterStatus> {
     let published = cluster.status.as_ref().filter(|published| published.is_true(PRIMARY_AVAILABLE))?;

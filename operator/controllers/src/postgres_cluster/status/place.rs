@@ -69,7 +69,7 @@ pub(super) fn primary_placed(input: &StatusInput<'_>) -> Option<Draft> {
     Some(Draft::new(PRIMARY_PLACED, Status::False, reason, format!("{here}, which is not preferred; {why}")))
 }
 
-/// It names the length of the wait, because the time that is left would change the status in each round.
+/// It names the length of the wait, because the time that is left would change the status in each reconcile.
 fn describe_wait(input: &StatusInput<'_>, target: &Candidate, obstacle: &ReturnObstacle) -> String {
     let Candidate { pod, node, failures, wait_ms, .. } = target;
     match obstacle {

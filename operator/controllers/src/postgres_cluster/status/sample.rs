@@ -12,7 +12,7 @@ use pgherd_crds::{
 use super::{StatusInput, backups::find_completion, health::find_lag, mirror::find_deadline, window::archive_lag};
 use crate::{condition::Status, telemetry::clusters::ClusterSample};
 
-/// What the round came to.
+/// What the reconcile came to.
 #[must_use]
 pub fn build_sample(input: StatusInput<'_>, status: &PostgresClusterStatus) -> ClusterSample {
     let StatusInput { cluster, observed, .. } = input;

@@ -91,7 +91,7 @@ pub(super) fn find_former_server(input: &StatusInput<'_>) -> Option<FormerServer
     input.source.former_server.clone().or_else(|| input.cluster.status.standby.as_ref()?.former_server.clone())
 }
 
-/// A standby that streams advances all the time, which is not worth a write in each round.
+/// A standby that streams advances all the time, which is not worth a write in each reconcile.
 fn is_recent(known: &StandbyStatus, now: Timestamp) -> bool {
     let time = known.reached_time.as_ref().and_then(|time| time.parse().ok());
     time.is_some_and(|time| now.duration_since(time).as_secs().abs() < RENEW_AFTER_SECONDS)

@@ -59,7 +59,7 @@ struct Written {
 }
 
 impl StatusWriter {
-    /// The cluster with the status that was written last, if the watch is behind that. A round begins with this.
+    /// The cluster with the status that was written last, if the watch is behind that. A reconcile begins with this.
     pub fn catch_up<'a>(&mut self, watched: &'a PostgresCluster, now: Now) -> Cow<'a, PostgresCluster> {
         if let Some(outcome) = self.running.as_mut().and_then(FutureExt::now_or_never)
             && let Err(error) = self.finish(outcome)
@@ -76,7 +76,7 @@ impl StatusWriter {
         }
     }
 
-    /// Writes the status unless it is unchanged. Transitions are published as Events. False if a later round must write it.
+    /// Writes the status unless it is unchanged. Transitions are published as Events. False if a later reconcile must write it.
     ///
     /// # Errors
     /// If the patch failed.
@@ -93,7 +93,7 @@ impl StatusWriter {
         let (now, settings) = (context.clock.now(), &context.settings);
         let written = self.written.as_ref().map(|written| &written.status);
         let published = written.or(cluster.status.as_ref()).cloned().unwrap_or_default();
-        // The round may have written a status since the one that this was built on.
+        // The reconcile may have written a status since the one that this was built on.
         let drafts = status.conditions.iter().map(Draft::kept);
         status.conditions = stamp(&published.conditions, drafts, status.observed_generation, now.wall);
         status.operator = Some(OperatorStatus {
@@ -122,7 +122,7 @@ impl StatusWriter {
         self.wait(context, cluster).await
     }
 
-    /// True if a later round is to write the status.
+    /// True if a later reconcile is to write the status.
     fn postpone(&mut self, must_wait: bool, now: Now) -> bool {
         let since_ms = self.postponed_at_ms.unwrap_or(now.monotonic_ms);
         self.postponed_at_ms =

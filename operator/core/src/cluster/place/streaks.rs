@@ -9,7 +9,7 @@ use crate::{
 
 /// Agents may miss questions for so many milliseconds.
 const TOLERATED_SILENCE_MS: u64 = 5_000;
-/// The rounds of an idle cluster are closer together than this, in milliseconds. After a longer gap, nobody knows what has happened.
+/// The reconciles of an idle cluster are closer together than this, in milliseconds. After a longer gap, nobody knows what has happened.
 const LONGEST_GAP_MS: u64 = 60_000;
 /// A break after fewer milliseconds belongs to the trouble before it, and is not another failure.
 const SHORTEST_STREAK_MS: u64 = 10_000;
@@ -28,7 +28,7 @@ struct Streak {
     silent_since_ms: Option<u64>,
 }
 
-/// What a round says about a streak.
+/// What a reconcile says about a streak.
 enum Outcome {
     GoesOn(Streak),
     /// It has ended, and the replica is not to blame.
@@ -37,7 +37,7 @@ enum Outcome {
 }
 
 impl Streaks {
-    /// Takes in one round, and forgets all replicas but `pods`. Returns those whose streak has ended with a failure of their own.
+    /// Takes in one reconcile, and forgets all replicas but `pods`. Returns those whose streak has ended with a failure of their own.
     pub fn update<'a>(&mut self, view: &ClusterView<'_>, pods: &[&'a str], now_ms: u64) -> Vec<&'a str> {
         let (mut before, mut failed) = (std::mem::take(&mut self.0), Vec::new());
         for &pod in pods {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use crate::watchdog::Watchdog;
 
-/// What was seen of an instance in this round.
+/// What was seen of an instance in this reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sighting<'a> {
     /// The pod's UID; none while there is no pod.
@@ -23,14 +23,14 @@ struct Seen {
     watchdog: Watchdog<u64, Duration>,
 }
 
-/// Kept by the caller between rounds; lost without harm.
+/// Kept by the caller between reconciles; lost without harm.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     by_pod: BTreeMap<String, Seen>,
 }
 
 impl Progress {
-    /// Takes in a round.
+    /// Takes in a reconcile.
     pub fn update<'a>(&mut self, now_ms: u64, seen: impl IntoIterator<Item = (&'a str, Sighting<'a>)>) {
         let now = Duration::from_millis(now_ms);
         let mut before = std::mem::take(&mut self.by_pod);

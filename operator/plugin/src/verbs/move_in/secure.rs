@@ -24,7 +24,7 @@ use crate::{
     wait::{self, Step},
 };
 
-/// CloudNativePG needs several rounds for the demotion, and each may wait for a probe.
+/// CloudNativePG needs several reconciles for the demotion, and each may wait for a probe.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 const REPLAYED: &str =
     "SELECT json_build_object('lsn', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() END,

@@ -10,7 +10,7 @@ use pgherd_core::{
     },
 };
 
-use super::{find_primary, segments::Round};
+use super::{find_primary, segments::BacklogIteration};
 use crate::{
     archive::{divergent::Book, store_access::connect_own, upload::writer::Author},
     base::causes::describe_chain,
@@ -35,15 +35,16 @@ pub(super) async fn make_room(agent: &Agent) -> Result<(), String> {
         return Ok(());
     }
     let needed = observe_oldest_needed(pgdata, &agent.config()).await.map_err(|error| describe_chain(&error))?;
-    let mut round = Round::new(agent, observe_history(pgdata, control.timeline), Lsn::ZERO, control.segment_bytes);
-    (round.situation.has_stopped, round.situation.needed_from) = (local.was_primary, Some(needed));
-    if round.situation.has_store {
-        let history = &round.situation.history;
-        (round.situation.upto, round.author) =
+    let mut iteration =
+        BacklogIteration::new(agent, observe_history(pgdata, control.timeline), Lsn::ZERO, control.segment_bytes);
+    (iteration.situation.has_stopped, iteration.situation.needed_from) = (local.was_primary, Some(needed));
+    if iteration.situation.has_store {
+        let history = &iteration.situation.history;
+        (iteration.situation.upto, iteration.author) =
             find_reach(agent, &register, &local, history, control.segment_bytes).await;
     }
     let mut spare = Vec::new();
-    let uploaded = Box::pin(round.run_noting(agent, &mut spare)).await;
+    let uploaded = Box::pin(iteration.run_noting(agent, &mut spare)).await;
     // A step takes these two locks in the other order.
     drop(no_rewind);
     let _between_steps = agent.acting.lock().await;

@@ -19,7 +19,7 @@ use pgherd_core::{
 };
 use tokio::time::{Instant, sleep, timeout};
 
-use self::segments::Round;
+use self::segments::BacklogIteration;
 use super::{last_wal, retained_wal, writer::Author};
 use crate::{
     archive::divergent::look_after_tails,
@@ -60,17 +60,20 @@ async fn settle(agent: &Agent, served_at: &mut Instant, complete: &mut Option<Ti
     let kept_bytes = observe_segment_bytes_in(&agent.layout.kept_wal());
     if agent.config().store.is_none() {
         let Some(bytes) = kept_bytes else { return Ok(()) };
-        return Round::new(agent, TimelineHistory::root(TimelineId(1)), Lsn::ZERO, bytes).run(agent).await;
+        return BacklogIteration::new(agent, TimelineHistory::root(TimelineId(1)), Lsn::ZERO, bytes).run(agent).await;
     }
     match (status.history.zip(agent.server.sample()), kept_bytes) {
         (Some((history, sample)), _) if status.is_primary && *complete != Some(history.timeline) => {
             let (timeline, begun) = (history.timeline, find_begin(&history));
-            Round::new(agent, history, begun, sample.segment_bytes).doubting(Lsn::ZERO..begun).run(agent).await?;
+            BacklogIteration::new(agent, history, begun, sample.segment_bytes)
+                .doubting(Lsn::ZERO..begun)
+                .run(agent)
+                .await?;
             *complete = Some(timeline);
             Ok(())
         }
         (Some((history, sample)), Some(bytes)) if serves => {
-            Round::new(agent, history, sample.replayed, bytes).run(agent).await
+            BacklogIteration::new(agent, history, sample.replayed, bytes).run(agent).await
         }
         (_, Some(bytes)) if served_at.elapsed() >= STRANDED_AFTER => bring_kept(agent, bytes).await,
         _ => Ok(()),
@@ -89,11 +92,11 @@ async fn bring_kept(agent: &Agent, segment_bytes: u64) -> Result<(), String> {
     let Some(primary) = agent.lease.known().and_then(|it| find_primary(agent, &it)).filter(|_| has_rejoined) else {
         return Ok(());
     };
-    let mut round = Round::new(agent, primary.history.clone(), ALL_WAL, segment_bytes);
+    let mut iteration = BacklogIteration::new(agent, primary.history.clone(), ALL_WAL, segment_bytes);
     let shared_to = find_begin(&primary.history);
-    round.author =
+    iteration.author =
         Author::behind(primary.origin.as_deref(), &primary.history, shared_to, agent.layout.kept_wal(), segment_bytes);
-    round.run(agent).await
+    iteration.run(agent).await
 }
 
 /// What another instance has said of itself as the primary of the register's term.
@@ -107,9 +110,10 @@ fn find_primary(agent: &Agent, register: &Register) -> Option<UpstreamState> {
 /// recycling of files. A failure does not hold up the promotion.
 pub async fn keep_received(agent: &Agent) {
     let (Some(history), Some(sample)) = (agent.board.status().history, agent.server.last_sample()) else { return };
-    let round = Round::new(agent, history, sample.replayed, sample.segment_bytes).doubting(Lsn::ZERO..ALL_WAL);
+    let iteration =
+        BacklogIteration::new(agent, history, sample.replayed, sample.segment_bytes).doubting(Lsn::ZERO..ALL_WAL);
     let layout = agent.layout.clone();
-    let keep = move || retained_wal::keep_quickly(&layout, &round.name_uploads(&layout)?);
+    let keep = move || retained_wal::keep_quickly(&layout, &iteration.name_uploads(&layout)?);
     if let Ok(Err(error)) = file_work::run(keep).await {
         tracing::warn!(error = %describe_chain(&error), "failed to keep the received WAL for the archive");
     }
@@ -128,9 +132,9 @@ pub async fn bring_rest(
     time_limit: Duration,
 ) -> Result<(), String> {
     let received = Lsn::ZERO..if has_received { find_begin(&history) } else { Lsn::ZERO };
-    let mut round = Round::new(agent, history, upto, segment_bytes).doubting(received);
-    round.situation.has_stopped = true;
-    run_within(agent, &round, time_limit).await
+    let mut iteration = BacklogIteration::new(agent, history, upto, segment_bytes).doubting(received);
+    iteration.situation.has_stopped = true;
+    run_within(agent, &iteration, time_limit).await
 }
 
 /// Uploads what the archive has lost of `history` within these positions, as far as the primary still has it.
@@ -141,12 +145,12 @@ pub(in crate::archive) async fn bring_again(
     bytes: u64,
     time_limit: Duration,
 ) {
-    let round = Round::new(agent, history, lost.end, bytes).doubting(lost);
-    run_within(agent, &round, time_limit).await.unwrap_or_else(|error| warn_of(&error));
+    let iteration = BacklogIteration::new(agent, history, lost.end, bytes).doubting(lost);
+    run_within(agent, &iteration, time_limit).await.unwrap_or_else(|error| warn_of(&error));
 }
 
-async fn run_within(agent: &Agent, round: &Round, time_limit: Duration) -> Result<(), String> {
-    timeout(time_limit, Box::pin(round.run(agent)))
+async fn run_within(agent: &Agent, iteration: &BacklogIteration, time_limit: Duration) -> Result<(), String> {
+    timeout(time_limit, Box::pin(iteration.run(agent)))
         .await
         .map_err(|_| "the object store did not take the WAL in time")?
 }

@@ -36,13 +36,13 @@ use crate::{
 const BATCH: usize = 64;
 
 /// One look at all segments.
-pub(super) struct Round {
+pub(super) struct BacklogIteration {
     pub(super) situation: Situation,
     pub(super) author: Author,
     segment_bytes: u64,
 }
 
-impl Round {
+impl BacklogIteration {
     /// It looks after the kept segments of a running server.
     pub(super) fn new(agent: &Agent, history: TimelineHistory, upto: Lsn, segment_bytes: u64) -> Self {
         let situation = Situation {
@@ -108,7 +108,7 @@ impl Round {
         let ((store, location), generation) = (connect_own(agent).await?, agent.server.postgres.generation());
         let is_full = self.situation.needed_from.is_some();
         for batch in uploads.chunks(BATCH).take(if is_full { 1 } else { usize::MAX }) {
-            // A long round outlasts what it was planned for.
+            // A long iteration outlasts what it was planned for.
             if agent.server.postgres.generation() != generation || own_location(agent).as_ref() != Some(&location) {
                 return Err("PostgreSQL has restarted, or the object store has changed".to_owned());
             }
@@ -199,8 +199,8 @@ mod tests {
                 first_timeline: find_first_timeline(&layout, TimelineId(3)),
                 needed_from: None,
             };
-            let round = Round { situation, author: Author::Running, segment_bytes: 16 << 20 };
-            assert_eq!(round.name_uploads(&layout).unwrap(), uploaded);
+            let iteration = BacklogIteration { situation, author: Author::Running, segment_bytes: 16 << 20 };
+            assert_eq!(iteration.name_uploads(&layout).unwrap(), uploaded);
         }
     }
 }

@@ -26,7 +26,7 @@ use crate::{
 
 /// The replicas wait for the primary's new pod for at most this many milliseconds.
 const PRIMARY_TIMEOUT_MS: u64 = 30_000;
-/// The next round of a failover waits behind the request for an account.
+/// The next reconcile of a failover waits behind the request for an account.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -111,7 +111,7 @@ async fn read_account(context: &Context, cluster: &ValidatedCluster, name: &str)
     None
 }
 
-/// What fails is tried again in the next round.
+/// What fails is tried again in the next reconcile.
 async fn delete_pod(guard: Guard<'_>, ObservedPod { name, uid, .. }: &ObservedPod) {
     let Guard { context, cluster, .. } = guard;
     if let Err(why) = guard.validate_end(name).await {

@@ -84,7 +84,7 @@ fn four_changes_in_a_day_make_a_volume_ten_times_as_large() {
     };
     let (mut size, mut recent) = (8, None);
     for expected in [10, 20, 40, 80] {
-        // The second round sees the same claim: the watch is behind.
+        // The second reconcile sees the same claim: the watch is behind.
         for _ in 0..2 {
             let full = Settled { capacity: size * GI, room: VolumeRoom { size: size * GI, free: 0, reserved: 0 } };
             recent = Some(grow([&claim("a", size, size)], [full], &storage, recent));

@@ -7,7 +7,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::UpdateStrategy;
 use super::{Action, Plan, PlanInput, PlannedAction, PodRestart};
 use crate::postgres_cluster::observe::outdated::{Outdated, find_outdated};
 
-/// Plans the restart, if the round has nothing else to do. The pod keeps its claims.
+/// Plans the restart, if the reconcile has nothing else to do. The pod keeps its claims.
 pub(super) fn plan_replacement(input: &PlanInput<'_>, plan: &mut Plan) {
     let may_restart = input.cluster.updates.strategy != UpdateStrategy::OnDelete && plan.action == Action::Nothing;
     let Some(pod) = input.observed.holder_pod().filter(|pod| may_restart && !pod.terminating) else { return };

@@ -46,7 +46,7 @@ pub enum Question {
     Upgrade { question: UpgradeQuestion, image: String },
 }
 
-/// Adds the step to the plan; true if nothing else is to be decided in this round. `note` then says why there is no primary.
+/// Adds the step to the plan; true if nothing else is to be decided in this reconcile. `note` then says why there is no primary.
 pub(super) fn plan_step(
     input: &PlanInput<'_>,
     step: InPlaceStep,

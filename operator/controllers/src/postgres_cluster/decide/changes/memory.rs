@@ -1,4 +1,4 @@
-//! What planned changes carry from round to round. Losing it costs time.
+//! What planned changes carry from one reconcile to the next. Losing it costs time.
 
 use pgherd_core::{
     agent_api::{RestoreAnswer, UpgradeAnswer, UpgradeQuestion},

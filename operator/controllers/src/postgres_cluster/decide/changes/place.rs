@@ -31,7 +31,7 @@ pub enum Placement {
     Elsewhere(ReturnVerdict),
 }
 
-/// What the preference adds to the plan of a round.
+/// What the preference adds to the plan of a reconcile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedPlace {
     pub record: PreferenceStatus,
@@ -60,7 +60,7 @@ impl PlannedPlace {
     }
 }
 
-/// What the preference carries from round to round.
+/// What the preference carries from one reconcile to the next.
 #[derive(Debug, Default)]
 pub struct PlaceMemory {
     streaks: Streaks,
@@ -118,7 +118,7 @@ pub(super) fn plan_place(
     Some(PlannedPlace { record, placement, preferred })
 }
 
-/// Takes in the step that the round has planned. `is_return` says whether the preference is its cause.
+/// Takes in the step that the reconcile has planned. `is_return` says whether the preference is its cause.
 pub(super) fn note_step(input: &PlanInput<'_>, is_return: bool, memory: &mut PlaceMemory, plan: &mut Plan) {
     let (Some(place), Some(preference)) = (&mut plan.changes.place, &input.cluster.preference) else { return };
     match &plan.action {

@@ -1,4 +1,4 @@
-//! What planned changes add to the plan of a round.
+//! What planned changes add to the plan of a reconcile.
 
 use pgherd_core::cluster::changes::Turn;
 use pgherd_crds::v1alpha1::postgres_cluster::{RestoreStatus, RolloutStatus, SwitchoverStatus, UpgradeStatus};
@@ -26,7 +26,7 @@ pub struct PlannedChanges {
     pub restore: Option<RestoreStatus>,
     /// What became of a major upgrade, where there is something new to say.
     pub upgrade: Option<UpgradeStatus>,
-    /// What a restore or an upgrade asks once the round has nothing else to do.
+    /// What a restore or an upgrade asks once the reconcile has nothing else to do.
     pub(super) check: Option<Check>,
     /// The primary's pod must not be evicted.
     pub protect_primary: bool,

@@ -13,7 +13,7 @@ use super::{
     switchover::{Answer, Request},
 };
 
-/// Adds the step, or the refusal. A plan that has another step comes first: the request waits a round.
+/// Adds the step, or the refusal. A plan that has another step comes first: the request waits a reconcile.
 pub(super) fn plan_rebuild(input: &PlanInput<'_>, plan: &mut Plan) {
     let Some(value) = input.cluster.requests.rebuild.clone() else { return };
     let request = Request { key: keys::REBUILD, value };

@@ -46,7 +46,7 @@ pub enum RestartChangeKind {
     GiveUp,
 }
 
-/// What a restart in place carries from round to round.
+/// What a restart in place carries from one reconcile to the next.
 #[derive(Debug, Default)]
 pub struct RestartMemory {
     /// The term whose holder has an agent of 0.12.0 and was deleted for a restart, and the loss that the restart avoids.
@@ -88,7 +88,7 @@ pub(super) fn watch_stop(input: &PlanInput<'_>, plan: &mut Plan) {
     }
 }
 
-/// Adds the next step to the plan. True if no failover may begin in this round.
+/// Adds the next step to the plan. True if no failover may begin in this reconcile.
 pub(super) fn plan_restart(input: &PlanInput<'_>, memory: &mut RestartMemory, plan: &mut Plan) -> bool {
     let Some(action) = record_deletion(input, memory).or_else(|| go_on(input, memory)) else { return false };
     (plan.action, plan.roles, plan.requeue_after_ms) = (action, decide_roles(input.observed), STOPPING_MS);

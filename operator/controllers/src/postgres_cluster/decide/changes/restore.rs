@@ -40,7 +40,7 @@ pub fn list_used(cluster: &ValidatedCluster, view: &ClusterView<'_>) -> UsedRest
     list_ended(cluster).fold(stored, |all, ended| all.with(&ended.id, view.register.term))
 }
 
-/// Adds the step; true if nothing else is to be decided in this round.
+/// Adds the step; true if nothing else is to be decided in this reconcile.
 pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> bool {
     let Some(observation) = memory.observation.as_ref() else { return false };
     let is_marked = |id: &str| input.view.register.restore.as_ref().is_some_and(|mark| mark.id == id);

@@ -1,4 +1,4 @@
-//! A restore in place beside everything else that a round decides.
+//! A restore in place beside everything else that a reconcile decides.
 
 use pgherd_core::{
     agent_api::{Phase, RecoveryTarget, RestoreAnswer, RestoreQuestion},
@@ -219,14 +219,14 @@ fn what_stands_in_the_spec_of_a_new_cluster_is_ignored() {
 #[test]
 fn hibernation_waits_for_a_restore_that_has_stopped_the_primary_and_not_for_one_that_is_only_asked_for() {
     let asleep = validated(&SPEC.replace("instances: 3", "instances: 0"));
-    let round = |mut seen: Observed| {
+    let reconcile = |mut seen: Observed| {
         seen.template.replicas = 3;
         let plan = decide(&keep_instances(&asleep, &seen), &seen, &mut possible(), at(1));
         (plan.replicas, plan.changes.turn.running, plan.changes.turn.waiting)
     };
     let begun = observed(at(1), &restoring(), "1", vec![pod(0, None, Some(empty_agent(0)))]);
-    assert_eq!(round(begun), (3, Some(Change::Restore), vec![Change::Hibernation]));
-    assert_eq!(round(settled(at(1), "1", 1)), (0, Some(Change::Hibernation), vec![Change::Restore]));
+    assert_eq!(reconcile(begun), (3, Some(Change::Restore), vec![Change::Hibernation]));
+    assert_eq!(reconcile(settled(at(1), "1", 1)), (0, Some(Change::Hibernation), vec![Change::Restore]));
 }
 
 #[test]

@@ -67,20 +67,20 @@ pub fn plan_rollout(input: &PlanInput<'_>, memory: &mut RolloutMemory, plan: &mu
     let known = memory.latest(published);
     memory.observe(input, &instances, known.as_ref().is_some_and(|known| known.started_at.is_some()));
     let mut resizes = std::mem::take(&mut memory.resizes);
-    let status = Round { input, instances, memory }.decide(known, &mut resizes, plan);
+    let status = RolloutPlanner { input, instances, memory }.decide(known, &mut resizes, plan);
     memory.resizes = resizes;
     let Some(status) = status else { return };
     memory.decided = Some((published.clone(), status.clone()));
     plan.changes.rollout = Some(status);
 }
 
-struct Round<'a> {
+struct RolloutPlanner<'a> {
     input: &'a PlanInput<'a>,
     instances: BTreeMap<String, Instance>,
     memory: &'a RolloutMemory,
 }
 
-impl Round<'_> {
+impl RolloutPlanner<'_> {
     fn decide(&self, known: Option<RolloutStatus>, resizes: &mut Asked, plan: &mut Plan) -> Option<RolloutStatus> {
         let cluster = self.input.cluster;
         let primary = self.find_primary();

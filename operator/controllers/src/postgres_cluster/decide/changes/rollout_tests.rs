@@ -1,4 +1,4 @@
-//! Whole rollouts, round by round over published statuses.
+//! Whole rollouts, one reconcile at a time over published statuses.
 
 #[path = "rollout_tests/unreplicated.rs"]
 mod unreplicated;
@@ -21,7 +21,7 @@ use crate::postgres_cluster::{
 
 const SPEC: &str = "instances: 3, storage: {size: 10Gi}";
 
-/// Instances that serve all the time; what restarts is there again in the next round.
+/// Instances that serve all the time; what restarts is there again in the next reconcile.
 struct Cluster {
     spec: String,
     generation: i64,
@@ -48,7 +48,7 @@ impl Cluster {
         };
         new.seen.template.revision = Some("r1".to_owned());
         new.seen.template.gives_wanted_volumes = true;
-        new.rounds(1);
+        new.reconciles(1);
         assert_eq!(new.rollout().phase, RolloutPhase::Completed);
         new
     }
@@ -69,7 +69,7 @@ impl Cluster {
         ValidatedCluster { status, generation: self.generation, is_put_back: self.is_put_back, ..validated(&self.spec) }
     }
 
-    fn round(&mut self, annotate: impl Fn(&mut ValidatedCluster)) -> Plan {
+    fn reconcile(&mut self, annotate: impl Fn(&mut ValidatedCluster)) -> Plan {
         self.now_ms += 1_000;
         let mut cluster = self.validated();
         annotate(&mut cluster);
@@ -108,8 +108,8 @@ impl Cluster {
         plan
     }
 
-    fn rounds(&mut self, number: usize) -> Plan {
-        (0..number).map(|_| self.round(|_| ())).last().unwrap_or_default()
+    fn reconciles(&mut self, number: usize) -> Plan {
+        (0..number).map(|_| self.reconcile(|_| ())).last().unwrap_or_default()
     }
 }
 
@@ -117,13 +117,13 @@ impl Cluster {
 fn another_image_reaches_the_replicas_then_the_role_moves() {
     let mut cluster = Cluster::new("");
     cluster.change(", image: new", "r2");
-    let plan = cluster.rounds(1);
+    let plan = cluster.reconciles(1);
     assert_eq!(
         (plan.action, cluster.rollout().phase.clone()),
         (Action::Nothing, RolloutPhase::Running),
         "it is on record before it acts"
     );
-    let plan = cluster.rounds(20);
+    let plan = cluster.reconciles(20);
     assert_eq!(cluster.restarted, ["shop-2", "shop-1"]);
     let Action::Planned(PlannedAction::HandOver(super::super::SwitchoverStep::Begin { status, .. })) = &plan.action
     else {
@@ -137,8 +137,8 @@ fn another_image_reaches_the_replicas_then_the_role_moves() {
 fn parameters_that_need_no_restart_are_complete_once_all_have_read_them() {
     let mut cluster = Cluster::new("");
     cluster.change(", postgresql: {parameters: {work_mem: 8MB}}", "r1");
-    assert_eq!(cluster.rounds(4).changes.rollout.expect("a status").phase, RolloutPhase::Running);
-    cluster.rounds(4);
+    assert_eq!(cluster.reconciles(4).changes.rollout.expect("a status").phase, RolloutPhase::Running);
+    cluster.reconciles(4);
     assert_eq!((cluster.rollout().phase.clone(), cluster.rollout().generation), (RolloutPhase::Completed, 2));
     assert!(cluster.restarted.is_empty());
 }
@@ -147,13 +147,13 @@ fn parameters_that_need_no_restart_are_complete_once_all_have_read_them() {
 fn a_new_operator_restarts_nobody_before_somebody_asks() {
     let mut cluster = Cluster::new("");
     cluster.seen.template.revision = Some("r2".to_owned());
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert!(cluster.restarted.is_empty());
     // Also where nothing else has changed.
     cluster.seen.pods.iter_mut().for_each(|pod| pod.revision = Some("r2".to_owned()));
-    let plan = cluster.round(|cluster| cluster.requests.restart = Some("now".to_owned()));
+    let plan = cluster.reconcile(|cluster| cluster.requests.restart = Some("now".to_owned()));
     assert!(plan.changes.answers.iter().all(|answer| answer.refused.is_none()) && plan.changes.answers.len() == 1);
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert_eq!(cluster.restarted, ["shop-2", "shop-1"]);
 }
 
@@ -162,10 +162,10 @@ fn a_change_that_is_taken_back_at_once_is_taken_back_everywhere() {
     let mut cluster = Cluster::new("");
     cluster.change(", image: new", "r2");
     while cluster.restarted.is_empty() {
-        cluster.rounds(1);
+        cluster.reconciles(1);
     }
     cluster.change("", "r1");
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert_eq!(cluster.restarted, ["shop-2", "shop-2"]);
     assert_eq!(cluster.rollout().phase, RolloutPhase::Completed);
 }
@@ -175,12 +175,12 @@ fn whoever_wants_to_choose_the_moment_does() {
     let image = ", image: new";
     let mut cluster = Cluster::new("");
     cluster.change(&format!("{image}, updates: {{strategy: OnDelete}}"), "r2");
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert_eq!((cluster.restarted.len(), cluster.rollout().phase.clone()), (0, RolloutPhase::Pending));
 
     let mut cluster = Cluster::new("");
     cluster.change(&format!("{image}, updates: {{strategy: Supervised}}"), "r2");
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert_eq!((cluster.restarted.len(), cluster.rollout().phase.clone()), (2, RolloutPhase::Pending));
     assert!(cluster.rollout().message.as_ref().expect("a message").ends_with("pgherd.dev/switchover=any"));
 
@@ -188,7 +188,7 @@ fn whoever_wants_to_choose_the_moment_does() {
     for (opens, restarted) in [("0 22 * * 2", 2), ("0 23 * * 2", 0)] {
         let mut cluster = Cluster::new("");
         cluster.change(&format!("{image}, updates: {{windows: [{{schedule: '{opens}', duration: 30m}}]}}"), "r2");
-        cluster.rounds(20);
+        cluster.reconciles(20);
         assert_eq!(cluster.restarted.len(), restarted, "{opens}");
         if restarted == 0 {
             let message = cluster.rollout().message.clone().expect("a message");
@@ -202,10 +202,10 @@ fn a_node_that_takes_no_pods_is_waited_for() {
     let mut cluster = Cluster::new("");
     cluster.change(", image: new", "r2");
     cluster.seen.draining = Some(["node-2".to_owned()].into());
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert_eq!((cluster.restarted.len(), cluster.rollout().phase.clone()), (0, RolloutPhase::Pending));
     cluster.seen.draining = Some([].into());
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert_eq!(cluster.restarted.len(), 2);
 }
 
@@ -214,17 +214,17 @@ fn replicas_that_admit_no_session_delay_a_rollout_and_hold_it_only_for_another_i
     let mut cluster = Cluster::new("");
     cluster.change(", image: new", "r2");
     for (restarted, ordinal) in [(1, 2), (2, 1)] {
-        assert!((0..40).any(|_| matches!(cluster.rounds(1).action, Action::Planned(PlannedAction::Restart(_)))));
+        assert!((0..40).any(|_| matches!(cluster.reconciles(1).action, Action::Planned(PlannedAction::Restart(_)))));
         let pod = &mut cluster.seen.pods[ordinal];
         pod.images = vec![Some("new".to_owned())];
         let status = pod.answer.as_mut().expect("an answer");
         (status.health.lockout, status.refuses_clients) = (Some(Lockout::Subtransactions), true);
-        assert_eq!(cluster.rounds(20).changes.updates_primary, None);
+        assert_eq!(cluster.reconciles(20).changes.updates_primary, None);
         assert_eq!(cluster.restarted.len(), restarted);
         assert!(cluster.rollout().message.as_ref().expect("a message").contains("64 subtransactions"));
     }
     cluster.seen.pods[0].images = vec![Some("new".to_owned())];
-    assert_eq!(cluster.rounds(1).changes.updates_primary, Some(PrimaryUpdate::Switchover { is_optional: true }));
+    assert_eq!(cluster.reconciles(1).changes.updates_primary, Some(PrimaryUpdate::Switchover { is_optional: true }));
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn an_image_that_sorts_text_otherwise_waits_for_somebody() {
     if let Some(status) = &mut cluster.seen.pods[1].answer {
         status.stale_collations = Some(vec!["app (made with 2.36, now 2.41)".to_owned()]);
     }
-    let plan = cluster.rounds(20);
+    let plan = cluster.reconciles(20);
     assert_eq!((plan.action, cluster.rollout().phase.clone()), (Action::Nothing, RolloutPhase::Pending));
     assert!(cluster.rollout().message.as_ref().expect("a message").contains("app (made with 2.36, now 2.41)"));
 }
@@ -244,18 +244,18 @@ fn an_instance_that_does_not_come_up_ends_it_and_the_others_are_spared() {
     let mut cluster = Cluster::new("");
     cluster.change(", image: bad", "r2");
     while cluster.restarted.is_empty() {
-        cluster.rounds(1);
+        cluster.reconciles(1);
     }
     let stuck = cluster.seen.pods[2].answer.take();
     cluster.seen.pods[2].problem =
         Some(PodProblem { reason: Reason::ImagePullBackOff, message: "image bad: not found".to_owned() });
     // For a moment nobody answers as primary: that is no outage.
     let primary = cluster.seen.pods[0].answer.take();
-    cluster.rounds(30);
+    cluster.reconciles(30);
     cluster.seen.pods[0].answer = primary;
-    cluster.rounds(565);
+    cluster.reconciles(565);
     assert_eq!(cluster.rollout().phase, RolloutPhase::Running);
-    cluster.rounds(10);
+    cluster.reconciles(10);
     let rollout = cluster.rollout().clone();
     assert_eq!((rollout.phase.clone(), cluster.restarted.len()), (RolloutPhase::Stopped, 1));
     assert!(rollout.message.as_ref().expect("a message").contains("shop-2 did not come up"), "{rollout:?}");
@@ -267,11 +267,11 @@ fn an_instance_that_does_not_come_up_ends_it_and_the_others_are_spared() {
     cluster.generation += 1;
     (cluster.seen.template.revision, cluster.seen.pods[2].revision) = (Some("r1".to_owned()), Some("r1".to_owned()));
     (cluster.seen.pods[2].answer, cluster.seen.pods[2].problem) = (stuck, None);
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert_eq!((cluster.rollout().phase.clone(), cluster.restarted.len()), (RolloutPhase::Stopped, 1));
     cluster.is_put_back = false;
     cluster.change(", image: good", "r3");
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert_eq!(cluster.restarted.len(), 3);
 }
 
@@ -287,7 +287,7 @@ fn restarted_for_volumes(silent: &[usize], problem: Option<Reason>) -> Vec<Strin
             pod.answer = None;
         }
     }
-    cluster.rounds(700);
+    cluster.reconciles(700);
     cluster.restarted.dedup();
     cluster.restarted
 }
@@ -306,14 +306,15 @@ fn only_a_single_instance_gets_the_present_agent_before_a_major_upgrade() {
     let mut cluster = Cluster::new("");
     (cluster.seen.template.revision, cluster.seen.template.images) = (Some("r2".into()), vec![Some("new".into())]);
     cluster.seen.pods[0].images = vec![Some("old".into())];
-    assert_eq!(cluster.rounds(10).changes.turn.running, None);
+    assert_eq!(cluster.reconciles(10).changes.turn.running, None);
     let (image, image_before, rolled_before) = Default::default();
     let upgrade = PendingUpgrade { version: 18, goes_back: false, image, image_before, rolled_before };
     for _ in 0..20 {
-        cluster.round(|cluster| cluster.upgrade = Some(upgrade.clone()));
+        cluster.reconcile(|cluster| cluster.upgrade = Some(upgrade.clone()));
     }
     assert_eq!(cluster.restarted, [""; 0], "the restart could move the primary");
-    let turn = cluster.round(|cluster| (cluster.instances, cluster.upgrade) = (1, Some(upgrade.clone()))).changes.turn;
+    let turn =
+        cluster.reconcile(|cluster| (cluster.instances, cluster.upgrade) = (1, Some(upgrade.clone()))).changes.turn;
     assert_eq!(turn.running, Some(Change::Rollout));
 }
 
@@ -322,10 +323,10 @@ fn outdated_agents_restart_on_request_and_keep_their_volumes() {
     let mut cluster = Cluster::new("");
     cluster.seen.pods.iter_mut().for_each(make_outdated);
     cluster.seen.template.revision = Some("r2".to_owned());
-    cluster.rounds(20);
+    cluster.reconciles(20);
     assert_eq!(cluster.restarted, [""; 0]);
-    cluster.round(|cluster| cluster.requests.restart = Some("now".to_owned()));
-    let actions = Vec::from_iter((0..30).map(|_| cluster.rounds(1).action));
+    cluster.reconcile(|cluster| cluster.requests.restart = Some("now".to_owned()));
+    let actions = Vec::from_iter((0..30).map(|_| cluster.reconciles(1).action));
     assert_eq!(cluster.restarted, ["shop-2", "shop-1"]);
     assert!(matches!(actions.last(), Some(Action::Planned(PlannedAction::HandOver(_)))), "{actions:?}");
     let deletes = |it: &Action| matches!(it, Action::Planned(PlannedAction::Restart(it)) if !it.claims.is_empty());
@@ -341,11 +342,11 @@ fn a_second_pod_that_fails_with_a_change_ends_it_within_seconds_of_an_outage() {
         pod.problem = Some(PodProblem { reason: Reason::ImagePullBackOff, message: "not found".to_owned() });
     };
     fail(&mut cluster.seen.pods[2]);
-    cluster.rounds(10);
+    cluster.reconciles(10);
     let message = cluster.rollout().message.as_deref();
     assert_eq!(message, Some("0 of 3 instances have the new image, max_connections; waiting for shop-2"));
     fail(&mut cluster.seen.pods[0]);
-    cluster.rounds(5);
+    cluster.reconciles(5);
     assert_eq!(cluster.rollout().phase, RolloutPhase::Stopped);
 }
 
@@ -357,7 +358,7 @@ fn a_change_whose_pods_are_refused_is_put_back_after_a_minute_without_a_primary(
         let mut cluster = Cluster::new("");
         cluster.change(change, "r2");
         (cluster.seen.pods, cluster.seen.refusal) = (Vec::new(), Some("exceeded quota: team".to_owned()));
-        cluster.rounds(65);
+        cluster.reconciles(65);
         let RolloutStatus { phase: found, message, .. } = cluster.rollout();
         assert_eq!(
             (found, message.iter().any(|said| said.contains("exceeded quota"))),

@@ -20,7 +20,7 @@ use crate::postgres_cluster::{
     validate::{InstancesKept, ValidatedCluster},
 };
 
-/// Which change runs in this round, and which wait.
+/// Which change runs in this reconcile, and which wait.
 #[must_use]
 pub fn find_turn(cluster: &ValidatedCluster, observed: &Observed) -> Turn {
     let register = observed.register().filter(|register| register.system_id.is_some());

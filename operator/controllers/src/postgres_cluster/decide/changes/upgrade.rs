@@ -31,7 +31,7 @@ use crate::postgres_cluster::{
     validate::PendingUpgrade,
 };
 
-/// Adds the step; true if nothing else is to be decided in this round.
+/// Adds the step; true if nothing else is to be decided in this reconcile.
 pub fn plan_upgrade(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) -> bool {
     let Some(observation) = memory.observation.as_ref() else { return false };
     let register = input.view.register;

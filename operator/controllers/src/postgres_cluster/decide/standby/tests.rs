@@ -1,4 +1,4 @@
-//! The rounds of a standby, and of a source that is retired.
+//! The reconciles of a standby, and of a source that is retired.
 
 use pgherd_core::{
     agent_api::{FollowerStatus, Phase, Trouble, TroubleKind, Verdict},
@@ -92,24 +92,25 @@ fn a_cluster_that_is_no_standby_does_not_begin_over_the_volumes_of_one() {
 #[test]
 fn a_silent_follower_is_waited_for_before_another_is_promoted() {
     let (cluster, mut memory) = (validated(&standby(PROMOTE)), Memory::default());
-    let mut round = |ms, second| {
+    let mut reconcile = |ms, second| {
         let pods = vec![answering(&cluster, 0, 5, Verdict::Met), second];
         let plan = plan(&cluster, &observed(at(ms), &Register::default(), "v", pods), &mut memory);
         written(&plan).map(|register| register.holder.clone().unwrap().pod)
     };
-    assert_eq!(round(1, pod(1, None, None)), None);
-    assert_eq!(round(2, answering(&cluster, 1, 9, Verdict::Met)).as_deref(), Some("shop-1"));
-    assert_eq!(round(1 + TIMEOUT_MS, pod(1, None, None)).as_deref(), Some("shop-0"));
+    assert_eq!(reconcile(1, pod(1, None, None)), None);
+    assert_eq!(reconcile(2, answering(&cluster, 1, 9, Verdict::Met)).as_deref(), Some("shop-1"));
+    assert_eq!(reconcile(1 + TIMEOUT_MS, pod(1, None, None)).as_deref(), Some("shop-0"));
 }
 
 #[test]
 fn a_demand_that_is_not_met_promotes_nobody_and_says_why() {
     let cluster = validated(&standby(PROMOTE));
-    let round = |verdict| {
+    let reconcile = |verdict| {
         let seen = observed(at(1), &Register::default(), "v", vec![answering(&cluster, 0, 5, verdict)]);
         plan(&cluster, &seen, &mut Memory::default())
     };
-    let (pending, refused) = (round(Verdict::Pending("too early".into())), round(Verdict::Refused("stale".into())));
+    let (pending, refused) =
+        (reconcile(Verdict::Pending("too early".into())), reconcile(Verdict::Refused("stale".into())));
     assert_eq!((pending.action, pending.note.as_deref()), (Action::Nothing, Some("too early")));
     assert_eq!(
         (refused.action, refused.stalled),
@@ -121,12 +122,12 @@ fn a_demand_that_is_not_met_promotes_nobody_and_says_why() {
 fn a_holder_that_is_lost_before_it_has_data_is_given_up() {
     let (cluster, mut memory) = (validated(&standby(PROMOTE)), Memory::default());
     let chosen = register_taken_over(&Register::default(), &follower(0, 9), Term(0), 0);
-    let mut round = |ms| {
+    let mut reconcile = |ms| {
         let pods = vec![pod(0, None, None), answering(&cluster, 1, 9, Verdict::Met)];
         written(&plan(&cluster, &own(&cluster, observed(at(ms), &chosen, "same", pods)), &mut memory)).cloned()
     };
-    assert_eq!([1, 5_000, 10_000].map(&mut round), [None, None, None]);
-    assert_eq!(round(12_001), Some(register_given_up(&chosen)));
+    assert_eq!([1, 5_000, 10_000].map(&mut reconcile), [None, None, None]);
+    assert_eq!(reconcile(12_001), Some(register_given_up(&chosen)));
 }
 
 #[test]

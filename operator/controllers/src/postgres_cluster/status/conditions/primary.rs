@@ -29,7 +29,7 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
     if input.cluster.instances == 0 {
         return unavailable(Reason::Hibernated, serving(0));
     }
-    // The mark stays until the round has looked for that data.
+    // The mark stays until the reconcile has looked for that data.
     if input.plan.changes.wakes || (input.cluster.suspended && was_asleep(input.cluster) && !input.primary_available())
     {
         return unavailable(Reason::Waking, input.note().unwrap_or_default());
@@ -83,7 +83,7 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
         Some(pod) => explain_holder(input, pod, register),
     };
     let restoring = register.awaits_restore() || register.restore_of_term().is_some_and(|_| holder.member.is_none());
-    // The first primary gets its label a round after its database is on record.
+    // The first primary gets its label a reconcile after its database is on record.
     let is_first = input
         .published(PRIMARY_AVAILABLE)
         .is_some_and(|known| known.reason == Reason::Bootstrapping || known.reason == Reason::Promoting);
@@ -151,7 +151,7 @@ fn explain_checkpointer(input: &StatusInput<'_>) -> Option<String> {
 /// Why commits hang, once they have for longer than a replica needs to connect.
 fn explain_waiting_commits(input: &StatusInput<'_>, register: &Register) -> Option<String> {
     let waited_ms = input.now.monotonic_ms.saturating_sub(input.memory.commits_wait_since_ms?);
-    // The round may have lowered the number after it observed the wait.
+    // The reconcile may have lowered the number after it observed the wait.
     let set = Some(register.quorum_to_apply()).filter(|set| set.acks > 0)?;
     let has_not_begun = set.voters.is_empty() && !input.was_true(PRIMARY_AVAILABLE);
     let is_known = input.published(PRIMARY_AVAILABLE).is_some_and(|known| known.reason == Reason::CommitsWait);

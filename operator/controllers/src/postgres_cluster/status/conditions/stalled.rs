@@ -21,7 +21,7 @@ const PERMANENT: [Reason; 5] = [
     Reason::CrashLoopBackOff,
 ];
 
-/// What the round found, then what could not be applied, then the instances.
+/// What the reconcile found, then what could not be applied, then the instances.
 pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
     if let Some(stall) = &input.plan.stalled {
         return Some(why(stall.reason, &stall.message));

@@ -3,10 +3,11 @@
 use super::*;
 use crate::postgres_cluster::allowance::{Allowance, Ingress, Stage};
 
-fn serving(fields: &str, ingress: Ingress) -> Round {
-    let mut round = Round::new(&format!("{{instances: 3, storage: {{size: 10Gi}}, {fields}}}"), settled(at(1), "1", 1));
-    round.observed.allowance.recorded = Some(Allowance { stage: Stage::Serving, ingress, ..Allowance::default() });
-    round
+fn serving(fields: &str, ingress: Ingress) -> StatusSetup {
+    let mut setup =
+        StatusSetup::new(&format!("{{instances: 3, storage: {{size: 10Gi}}, {fields}}}"), settled(at(1), "1", 1));
+    setup.observed.allowance.recorded = Some(Allowance { stage: Stage::Serving, ingress, ..Allowance::default() });
+    setup
 }
 
 #[test]
@@ -26,11 +27,11 @@ fn a_restricted_cluster_says_if_it_admits_everybody_or_nobody() {
         ("monitoring: {}", open, None, None),
         ("monitoring: {}", closed, None, None),
     ] {
-        let mut round = serving(fields, ingress);
+        let mut setup = serving(fields, ingress);
         let policy = rules.map(|rules| format!("{{podSelector: {{}}, policyTypes: [Ingress], ingress: {rules}}}"));
-        round.observed.allowance.neighbours.policies.extend(policy.map(|it| yaml_serde::from_str(&it).unwrap()));
-        round.next();
-        let (status, case) = (round.next(), format!("{fields} {ingress:?} {rules:?}"));
+        setup.observed.allowance.neighbours.policies.extend(policy.map(|it| yaml_serde::from_str(&it).unwrap()));
+        setup.next();
+        let (status, case) = (setup.next(), format!("{fields} {ingress:?} {rules:?}"));
         assert_eq!(
             (value(&status, "Ready").0, status.attention.as_deref()),
             ("True", expected.map(|it| it.0)),
@@ -50,10 +51,10 @@ fn a_refused_pool_mode_needs_the_user_and_names_the_remedies() {
         (false, None, None),
         (true, Some("1.26.2"), None),
     ] {
-        let mut round = serving("pooler: {mode: Transaction}", Ingress::Open);
+        let mut setup = serving("pooler: {mode: Transaction}", Ingress::Open);
         let versions = version.into_iter().map(str::to_owned).collect();
-        *round.pooler() = ObservedPooler { serves, versions, ..ObservedPooler::default() };
-        let status = round.next();
+        *setup.pooler() = ObservedPooler { serves, versions, ..ObservedPooler::default() };
+        let status = setup.next();
         assert_eq!(status.condition("PoolerSecure"), None, "no pooler runs in the flawed mode");
         assert_eq!(status.attention.as_deref(), cause.map(|_| "PoolModeRefused"), "{version:?}");
         let Some(cause) = cause else { continue };

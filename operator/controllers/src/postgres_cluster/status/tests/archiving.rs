@@ -4,12 +4,12 @@ use super::*;
 
 #[test]
 fn a_store_that_never_worked_is_told_before_the_first_segment_and_an_outage_after_a_restart_is_not() {
-    let mut round = Round::new(FULL, settled(at(1), "1", 2));
+    let mut setup = StatusSetup::new(FULL, settled(at(1), "1", 2));
     let mut with = |edit: &dyn Fn(&mut ArchiveStatus)| {
-        let Some(status) = &mut round.observed.pods[0].answer else { panic!("it answers") };
+        let Some(status) = &mut setup.observed.pods[0].answer else { panic!("it answers") };
         status.archive = ArchiveStatus::default();
         edit(&mut status.archive);
-        round.next()
+        setup.next()
     };
     assert_eq!(value(&with(&|_| {}), "Archiving"), ("Unknown", "NothingArchivedYet"));
     let wrong = |archive: &mut ArchiveStatus| archive.first_look_error = Some("the bucket does not exist".into());
@@ -27,10 +27,10 @@ fn a_store_that_never_worked_is_told_before_the_first_segment_and_an_outage_afte
 #[test]
 fn the_cause_of_a_failure_is_a_word_of_its_own_and_a_ca_is_named_by_its_secret() {
     use pgherd_core::backup::fault::StoreFault;
-    let mut round = Round::new(FULL, settled(at(1), "1", 2));
+    let mut setup = StatusSetup::new(FULL, settled(at(1), "1", 2));
     let mut with = |archive: ArchiveStatus| {
-        round.observed.pods[0].answer.as_mut().unwrap().archive = archive;
-        let status = round.next();
+        setup.observed.pods[0].answer.as_mut().unwrap().archive = archive;
+        let status = setup.next();
         (
             condition(&status, "Archiving").message.clone(),
             status.condition("StoreUsable").map(|found| found.reason.clone()),

@@ -10,12 +10,12 @@ const DAY_MS: u64 = 86_400_000;
 
 #[test]
 fn a_certificate_is_listed_and_asks_for_attention_weeks_before_it_expires() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
     let validity = Validity { from: at(0).wall, until: at(90 * DAY_MS).wall };
-    round.secrets.certificates.used.push(UsedCertificate { secret: "shop-cert".into(), key: "tls.crt", validity });
+    setup.secrets.certificates.used.push(UsedCertificate { secret: "shop-cert".into(), key: "tls.crt", validity });
     let statuses = [74, 76, 91].map(|day| {
-        round.observed.read_at_ms = day * DAY_MS;
-        round.next()
+        setup.observed.read_at_ms = day * DAY_MS;
+        setup.next()
     });
     let words = statuses.each_ref().map(|status| status.attention.as_deref());
     assert_eq!(words, [None, Some("CertificateExpiring"), Some("CertificateExpired")]);
@@ -26,6 +26,6 @@ fn a_certificate_is_listed_and_asks_for_attention_weeks_before_it_expires() {
         (events(quiet, warned), events(warned, expired)),
         (vec!["CertificateExpiring"], vec!["CertificateExpired"])
     );
-    let sample = build_sample(round.input(&round.observed), expired);
+    let sample = build_sample(setup.input(&setup.observed), expired);
     assert_eq!(sample.certificate_ends, [(("shop-cert".to_owned(), "tls.crt"), validity.until.as_second())].into());
 }

@@ -17,15 +17,15 @@ fn with_store(backup: &str, more: &str) -> String {
     format!("{{instances: 3, storage: {{size: 10Gi}}, backup: {{{store}, {backup}}}, {more}}}")
 }
 
-fn refusing(refusal: EmptyStartRefusal, phase: Phase) -> Round {
-    let mut round = Round::new(&with_store("", ""), settled(at(1), "1", 1));
-    round.register().system_id = None;
+fn refusing(refusal: EmptyStartRefusal, phase: Phase) -> StatusSetup {
+    let mut setup = StatusSetup::new(&with_store("", ""), settled(at(1), "1", 1));
+    setup.register().system_id = None;
     let resume = Some(ResumeStatus { refusal: Some(refusal), ..ResumeStatus::default() });
-    round.observed.pods[0].answer = Some(Box::new(InstanceStatus { phase, resume, ..empty_agent(0) }));
-    round
+    setup.observed.pods[0].answer = Some(Box::new(InstanceStatus { phase, resume, ..empty_agent(0) }));
+    setup
 }
 
-fn found() -> Round {
+fn found() -> StatusSetup {
     let found = FoundBackups { system_id: "42".to_owned(), last_backup: None, other_version: Some(16) };
     refusing(EmptyStartRefusal::BackupsFound(found), Phase::Failed)
 }
@@ -67,10 +67,10 @@ fn the_printed_restore_reads_the_old_prefix_and_writes_to_a_new_one() {
 fn the_printed_restore_does_not_mask_the_lost_database() {
     let script = |name, run| format!("{{name: {name}, run: {run}, configMapKeyRef: {{name: sql, key: a}}}}");
     for (second, expected) in [("EachCopy", json!(["seed"])), ("OnChange", Value::Null)] {
-        let mut round = found();
-        round.cluster =
+        let mut setup = found();
+        setup.cluster =
             validated(&with_store("", &format!("scripts: [{}, {}]", script("seed", "Once"), script("mask", second))));
-        let status = round.next();
+        let status = setup.next();
         let patch: Value =
             serde_json::from_str(condition(&status, "Stalled").message.split('\'').rev().nth(1).unwrap()).unwrap();
         let names = patch["spec"]["scripts"].as_array().map(|all| Vec::from_iter(all.iter().map(|it| &it["name"])));
@@ -82,9 +82,9 @@ fn the_printed_restore_does_not_mask_the_lost_database() {
 fn a_migration_that_stays_in_the_manifest_does_not_turn_the_guard_off_and_the_printed_restore_removes_it() {
     let spec = with_store("", "migration: {from: {clusterRef: {name: old}}}");
     assert!(is_guarded(&spec, ""));
-    let mut round = found();
-    round.cluster = validated(&spec);
-    let status = round.next();
+    let mut setup = found();
+    setup.cluster = validated(&spec);
+    let status = setup.next();
     assert!(condition(&status, "Stalled").message.contains(r#""migration":null"#));
 }
 
@@ -95,15 +95,18 @@ fn a_throwaway_cluster_needs_no_order() {
     {
         assert!(!is_guarded(&spec, ""), "{spec}");
     }
-    assert_eq!(Round::new(&with_store("restoreOnCreate: Never", ""), settled(at(1), "1", 1)).cluster.resume, None);
+    assert_eq!(
+        StatusSetup::new(&with_store("restoreOnCreate: Never", ""), settled(at(1), "1", 1)).cluster.resume,
+        None
+    );
 }
 
 #[test]
 fn a_store_that_fails_is_named_at_once_and_stalls_the_cluster_only_if_that_lasts() {
-    let mut round = refusing(EmptyStartRefusal::StoreFails("https://s3: refused".to_owned()), Phase::Waiting);
-    let status = round.next();
+    let mut setup = refusing(EmptyStartRefusal::StoreFails("https://s3: refused".to_owned()), Phase::Waiting);
+    let status = setup.next();
     assert_eq!((value(&status, "Ready"), value(&status, "Stalled").0), (("False", "WaitingForStore"), "False"));
     assert!(condition(&status, "Ready").message.contains("https://s3: refused"));
-    round.observed.pods[0].answer.as_mut().unwrap().health.repeated_error = Some("refused".to_owned());
-    assert_eq!(value(&round.next(), "Stalled"), ("True", "WaitingForStore"));
+    setup.observed.pods[0].answer.as_mut().unwrap().health.repeated_error = Some("refused".to_owned());
+    assert_eq!(value(&setup.next(), "Stalled"), ("True", "WaitingForStore"));
 }

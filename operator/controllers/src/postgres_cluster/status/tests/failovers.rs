@@ -13,59 +13,59 @@ use pgherd_crds::{names::keys, v1alpha1::postgres_cluster::SwitchoverStatus};
 use super::*;
 use crate::postgres_cluster::observe::pod::Crash;
 
-/// shop-0 is silent for three rounds, then serves the next term in the pod with this UID.
-fn fail_over(round: &mut Round, uid: &str) -> PostgresClusterStatus {
-    let mut answer = round.observed.pods[0].answer.take().unwrap();
-    (0..3).for_each(|_| drop(round.next()));
-    let register = round.register();
+/// shop-0 is silent for three reconciles, then serves the next term in the pod with this UID.
+fn fail_over(setup: &mut StatusSetup, uid: &str) -> PostgresClusterStatus {
+    let mut answer = setup.observed.pods[0].answer.take().unwrap();
+    (0..3).for_each(|_| drop(setup.next()));
+    let register = setup.register();
     let term = Term(register.term.0 + 1);
     (register.term, register.seal_term, answer.term) = (term, term, term);
     register.holder.as_mut().unwrap().pod_uid = uid.into();
-    (round.observed.pods[0].answer, round.observed.pods[0].uid) = (Some(answer), uid.into());
-    let (at, reason) = (at(round.observed.read_at_ms).wall.to_string(), format!("term {term}"));
-    round.memory.last_failover =
+    (setup.observed.pods[0].answer, setup.observed.pods[0].uid) = (Some(answer), uid.into());
+    let (at, reason) = (at(setup.observed.read_at_ms).wall.to_string(), format!("term {term}"));
+    setup.memory.last_failover =
         Some(LastFailover { from: "shop-0".into(), term: term.0, at, reason, ..LastFailover::default() });
-    round.next()
+    setup.next()
 }
 
 #[test]
 fn a_failover_has_its_cause_and_its_time_without_writes_and_ten_are_kept() {
-    let mut round = Round::new(OFF, settled(at(1), "1", 0));
-    round.next();
-    let deleted = fail_over(&mut round, "new").last_failover.unwrap();
+    let mut setup = StatusSetup::new(OFF, settled(at(1), "1", 0));
+    setup.next();
+    let deleted = fail_over(&mut setup, "new").last_failover.unwrap();
     assert_eq!(
         (deleted.cause.as_deref(), deleted.without_writes_ms),
         (Some("its pod was deleted or evicted"), Some(4_000))
     );
     assert_eq!(deleted.without_writes_at_least, None);
-    round.observed.pods[0].last_crash = Some(Crash { at: at(6_000).wall, why: "out of memory".into() });
-    let status = fail_over(&mut round, "new");
+    setup.observed.pods[0].last_crash = Some(Crash { at: at(6_000).wall, why: "out of memory".into() });
+    let status = fail_over(&mut setup, "new");
     assert_eq!(status.last_failover.as_ref().unwrap().cause.as_deref(), Some("out of memory"));
     assert_eq!(status.earlier_failovers[0].cause, deleted.cause);
-    round.availability = Availability::default();
-    assert_eq!(round.next(), status, "after a restart of the operator");
+    setup.availability = Availability::default();
+    assert_eq!(setup.next(), status, "after a restart of the operator");
 
-    (0..20).for_each(|_| drop(fail_over(&mut round, "new")));
-    let status = round.next();
+    (0..20).for_each(|_| drop(fail_over(&mut setup, "new")));
+    let status = setup.next();
     assert_eq!(status.last_failover.unwrap().cause, None, "that crash was long before");
     assert_eq!((status.earlier_failovers.len(), status.earlier_failovers[0].reason.as_str()), (9, "term 22"));
 }
 
 #[test]
 fn an_open_election_names_who_is_ahead_and_who_is_missing() {
-    let mut round = Round::new(REQUIRED, settled(at(1), "1", 1));
-    assert_eq!(round.next().election, None);
-    round.register().seal_term = Term(2);
-    round.observed.pods[0].answer = None;
-    round.observed.pods[2].answer.as_mut().unwrap().received_lsn = Lsn(0x400_0000);
-    assert!(round.next().election.unwrap().answered.iter().all(|it| it.lsn.is_none()), "they still receive WAL");
-    round.observed.pods[1..].iter_mut().for_each(|pod| pod.answer.as_mut().unwrap().receiver = None);
-    let election = round.next().election.unwrap();
+    let mut setup = StatusSetup::new(REQUIRED, settled(at(1), "1", 1));
+    assert_eq!(setup.next().election, None);
+    setup.register().seal_term = Term(2);
+    setup.observed.pods[0].answer = None;
+    setup.observed.pods[2].answer.as_mut().unwrap().received_lsn = Lsn(0x400_0000);
+    assert!(setup.next().election.unwrap().answered.iter().all(|it| it.lsn.is_none()), "they still receive WAL");
+    setup.observed.pods[1..].iter_mut().for_each(|pod| pod.answer.as_mut().unwrap().receiver = None);
+    let election = setup.next().election.unwrap();
     let answered: Vec<_> = election.answered.iter().map(|it| (it.pod.as_str(), it.lsn.as_deref().unwrap())).collect();
     assert_eq!(answered, [("shop-2", "0/4000000"), ("shop-1", "0/3000000")]);
     assert_eq!(election.missing, ["shop-0"]);
-    round.observed.pods[2].answer.as_mut().unwrap().postgres_up = false;
-    let election = round.next().election.unwrap();
+    setup.observed.pods[2].answer.as_mut().unwrap().postgres_up = false;
+    let election = setup.next().election.unwrap();
     assert_eq!(
         (election.answered[0].pod.as_str(), election.missing),
         ("shop-1", vec!["shop-0".into(), "shop-2".into()])
@@ -73,9 +73,9 @@ fn an_open_election_names_who_is_ahead_and_who_is_missing() {
 }
 
 #[test]
-fn a_round_that_is_still_failing_over_does_not_leave_the_cluster_ready() {
+fn a_reconcile_that_is_still_failing_over_does_not_leave_the_cluster_ready() {
     let mut shop = cluster(MINIMAL);
-    shop.status = Some(Round::new(MINIMAL, settled(at(1), "1", 1)).next());
+    shop.status = Some(StatusSetup::new(MINIMAL, settled(at(1), "1", 1)).next());
     let status = build_outage_status(&shop, Reason::FailingOver, at(2_000)).unwrap();
     assert_eq!([value(&status, "Ready"), value(&status, "PrimaryAvailable")], [("False", "FailingOver"); 2]);
     assert_eq!(status.ready_instances.as_deref(), Some("0/3"));
@@ -85,31 +85,31 @@ fn a_round_that_is_still_failing_over_does_not_leave_the_cluster_ready() {
 
 #[test]
 fn a_switchover_raises_no_warning() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
-    let before = round.next();
-    round.register().handover = Some(Handover { target: None, reason: "drain".into(), retirement: None });
-    round.register().released = true;
-    round.memory.last_failover =
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
+    let before = setup.next();
+    setup.register().handover = Some(Handover { target: None, reason: "drain".into(), retirement: None });
+    setup.register().released = true;
+    setup.memory.last_failover =
         Some(LastFailover { planned: Some(true), to: "shop-1".into(), ..LastFailover::default() });
-    let status = round.next();
+    let status = setup.next();
     assert_eq!((value(&status, "Ready").1, status.attention.as_deref()), ("SwitchingOver", None));
     assert_eq!(events(&before, &status), ["SwitchedOver"]);
 }
 
 #[test]
 fn a_second_refusal_can_be_told_from_the_first() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
     let mut refuse = |value: &str| {
-        round.plan.changes.switchover =
+        setup.plan.changes.switchover =
             Some(SwitchoverStatus { phase: "Refused".into(), ..SwitchoverStatus::default() });
-        round.executed.requests = vec![RequestStatus {
+        setup.executed.requests = vec![RequestStatus {
             annotation: keys::SWITCHOVER.into(),
             value: value.into(),
             ..RequestStatus::default()
         }];
-        let status = round.next();
-        assert_eq!(status.requests, std::mem::take(&mut round.executed.requests));
-        assert_eq!(round.next(), status);
+        let status = setup.next();
+        assert_eq!(status.requests, std::mem::take(&mut setup.executed.requests));
+        assert_eq!(setup.next(), status);
         status.switchover.unwrap().at.unwrap()
     };
     assert_eq!([refuse("a"), refuse("b")], [1_001, 3_001].map(|ms| at(ms).wall.to_string()));
@@ -117,32 +117,32 @@ fn a_second_refusal_can_be_told_from_the_first() {
 
 #[test]
 fn an_operator_that_began_to_lead_during_the_outage_counts_it_from_the_first_sign() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
-    let decided_at = at(round.observed.read_at_ms).wall.to_string();
-    round.memory.last_failover =
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
+    let decided_at = at(setup.observed.read_at_ms).wall.to_string();
+    setup.memory.last_failover =
         Some(LastFailover { term: 1, at: decided_at, detect_ms: 7_000, seal_ms: 300, ..LastFailover::default() });
-    let record = round.next().last_failover.unwrap();
+    let record = setup.next().last_failover.unwrap();
     assert_eq!((record.without_writes_ms, record.without_writes_at_least), (Some(8_300), Some(true)));
 }
 
 #[test]
 fn what_a_failover_lost_is_kept_after_the_next_change_of_the_primary() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
     let lossy =
         LastFailover { term: 1, possible_loss_bytes: 4_096, divergent_bytes: Some(120), ..LastFailover::default() };
-    round.cluster.status.last_failover = Some(lossy);
-    let earlier = fail_over(&mut round, "new").earlier_failovers.remove(0);
+    setup.cluster.status.last_failover = Some(lossy);
+    let earlier = fail_over(&mut setup, "new").earlier_failovers.remove(0);
     assert_eq!((earlier.possible_loss_bytes, earlier.divergent_bytes), (Some(4_096), Some(120)));
 }
 
 #[test]
 fn a_container_that_ran_out_of_memory_is_reported_once_although_no_failover_follows() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
     let mut restart = |at_ms, for_memory| {
-        let pod = &mut round.observed.pods[1];
+        let pod = &mut setup.observed.pods[1];
         pod.last_crash = Some(Crash { at: at(at_ms).wall, why: "its container ended".into() });
         pod.restarted_for_memory = for_memory;
-        round.next()
+        setup.next()
     };
     let crashed = restart(0, false);
     assert_eq!(crashed.members[1].last_kill, None);
@@ -160,14 +160,14 @@ fn a_failover_reports_all_unlogged_tables_once_and_a_switchover_only_those_that_
     for (planned, used, emptied) in
         [(None, &[][..], &["a", "b"][..]), (Some(true), &["b"], &["b"]), (Some(true), &[], &[])]
     {
-        let mut round = Round::new(OFF, settled(at(1), "1", 0));
+        let mut setup = StatusSetup::new(OFF, settled(at(1), "1", 0));
         let report = UnloggedReport::Found { relations: names(&["a", "b"]), used: names(used) };
-        round.observed.pods[0].answer.as_mut().unwrap().health.unlogged = Some(report);
-        let before = round.next();
-        (round.register().term, round.register().seal_term) = (Term(2), Term(2));
-        round.observed.pods[0].answer.as_mut().unwrap().term = Term(2);
-        round.memory.last_failover = Some(LastFailover { term: 2, planned, ..LastFailover::default() });
-        let [after, later] = [round.next(), round.next()];
+        setup.observed.pods[0].answer.as_mut().unwrap().health.unlogged = Some(report);
+        let before = setup.next();
+        (setup.register().term, setup.register().seal_term) = (Term(2), Term(2));
+        setup.observed.pods[0].answer.as_mut().unwrap().term = Term(2);
+        setup.memory.last_failover = Some(LastFailover { term: 2, planned, ..LastFailover::default() });
+        let [after, later] = [setup.next(), setup.next()];
         assert_eq!(after.last_failover.as_ref().unwrap().emptied, Some(names(emptied)));
         assert_eq!(events(&before, &after).contains(&"UnloggedTablesEmptied"), !emptied.is_empty());
         assert!(!events(&after, &later).contains(&"UnloggedTablesEmptied"));
@@ -176,10 +176,10 @@ fn a_failover_reports_all_unlogged_tables_once_and_a_switchover_only_those_that_
 
 #[test]
 fn a_restart_in_place_is_no_unplanned_outage() {
-    let mut round = Round::new(OFF, settled(at(1), "1", 0));
-    let before = round.next();
-    *round.register() = Register { released: true, ..register_restarting(round.register()).unwrap() };
-    let during = round.next();
+    let mut setup = StatusSetup::new(OFF, settled(at(1), "1", 0));
+    let before = setup.next();
+    *setup.register() = Register { released: true, ..register_restarting(setup.register()).unwrap() };
+    let during = setup.next();
     assert_eq!((value(&during, "PrimaryAvailable").1, during.attention.as_deref()), ("PrimaryRestarting", None));
     assert_eq!(events(&before, &during), [""; 0]);
 }

@@ -6,12 +6,12 @@ use crate::postgres_cluster::{decide::decide, idle::Idle, observe::places::Place
 const PREFERRING: &str = "{instances: 3, storage: {size: 1Gi}, primary: {preferredNodeSelector: {zone: a}}}";
 
 /// A settled cluster whose instances are in these zones. The zone `a` is preferred.
-fn in_zones(spec: &str, zones: [&str; 3]) -> Round {
-    let mut round = Round::new(spec, settled(at(1), "1", validated(spec).acks));
+fn in_zones(spec: &str, zones: [&str; 3]) -> StatusSetup {
+    let mut setup = StatusSetup::new(spec, settled(at(1), "1", validated(spec).acks));
     let place = |zone: &str| Place { zone: Some(zone.to_owned()), is_preferred: zone == "a" };
-    round.observed.places.nodes = (0..).zip(zones).map(|(node, zone)| (format!("node-{node}"), place(zone))).collect();
-    round.plan = decide(&round.cluster, &round.observed, &mut round.memory, at(1));
-    round
+    setup.observed.places.nodes = (0..).zip(zones).map(|(node, zone)| (format!("node-{node}"), place(zone))).collect();
+    setup.plan = decide(&setup.cluster, &setup.observed, &mut setup.memory, at(1));
+    setup
 }
 
 #[test]
@@ -30,28 +30,28 @@ fn the_status_says_why_the_primary_is_elsewhere_and_asks_for_no_attention() {
 }
 
 #[test]
-fn a_cluster_is_not_idle_if_its_return_is_due_before_the_next_idle_round() {
+fn a_cluster_is_not_idle_if_its_return_is_due_before_the_next_idle_reconcile() {
     for (after, expected) in [("10s", false), ("5m", true)] {
         let spec = PREFERRING.replace("{zone: a}", &format!("{{zone: a}}, returnAfter: {after}"));
-        let mut round = in_zones(&spec, ["b", "c", "a"]);
-        for pod in &mut round.observed.pods {
+        let mut setup = in_zones(&spec, ["b", "c", "a"]);
+        for pod in &mut setup.observed.pods {
             pod.answer.as_mut().unwrap().digest = Some(1);
         }
-        assert_eq!(Idle::of(&round.input(&round.observed), &round.status()).is_some(), expected, "{after}");
+        assert_eq!(Idle::of(&setup.input(&setup.observed), &setup.status()).is_some(), expected, "{after}");
     }
 }
 
 #[test]
-fn the_record_outlasts_a_round_without_a_decision_but_not_the_field() {
-    let mut round = in_zones(PREFERRING, ["b", "c", "a"]);
-    let record = round.next().preference;
+fn the_record_outlasts_a_reconcile_without_a_decision_but_not_the_field() {
+    let mut setup = in_zones(PREFERRING, ["b", "c", "a"]);
+    let record = setup.next().preference;
     assert!(record.is_some());
-    round.plan = Plan::default();
-    assert_eq!(round.next().preference, record);
-    (round.cluster.preference, round.cluster.is_stand_in) = (None, true);
-    assert_eq!(round.next().preference, record);
-    round.cluster.is_stand_in = false;
-    assert_eq!(round.next().preference, None);
+    setup.plan = Plan::default();
+    assert_eq!(setup.next().preference, record);
+    (setup.cluster.preference, setup.cluster.is_stand_in) = (None, true);
+    assert_eq!(setup.next().preference, record);
+    setup.cluster.is_stand_in = false;
+    assert_eq!(setup.next().preference, None);
 }
 
 #[test]
@@ -62,9 +62,9 @@ fn a_synchronous_cluster_gets_a_hint_if_the_zone_of_its_primary_can_confirm_comm
         (REQUIRED, ["a", "a", "a"], false),
         (MINIMAL, ["a", "a", "b"], false),
     ] {
-        let mut round = in_zones(spec, zones);
-        assert_eq!(round.next().condition("CommitsSpanZones").is_some(), expected, "{spec} {zones:?}");
-        round.observed.pods.remove(1);
-        assert_eq!(round.next().condition("CommitsSpanZones").is_some(), expected, "while a pod is replaced");
+        let mut setup = in_zones(spec, zones);
+        assert_eq!(setup.next().condition("CommitsSpanZones").is_some(), expected, "{spec} {zones:?}");
+        setup.observed.pods.remove(1);
+        assert_eq!(setup.next().condition("CommitsSpanZones").is_some(), expected, "while a pod is replaced");
     }
 }

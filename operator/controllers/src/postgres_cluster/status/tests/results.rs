@@ -33,11 +33,11 @@ fn lost(minute: u64) -> Value {
 }
 
 /// A cluster that has served since minute 0, and can be restored.
-struct Healthy(Round);
+struct Healthy(StatusSetup);
 
 impl Healthy {
     fn new() -> Self {
-        let mut cluster = Self(Round::new(FULL, settled(at(1), "1", 2)));
+        let mut cluster = Self(StatusSetup::new(FULL, settled(at(1), "1", 2)));
         cluster.primary().archive = ArchiveStatus {
             last_archived: Some("000000010000000000000003".into()),
             window: Some(RestorableWindow { earliest_backup: "0".into(), backups: 1, ..RestorableWindow::default() }),
@@ -68,7 +68,7 @@ impl Healthy {
         self.0.observed.backups.push(Arc::new(from_value(backup).unwrap()));
     }
 
-    /// It also checks that the next round would write nothing.
+    /// It also checks that the next reconcile would write nothing.
     fn attention_at(&mut self, minute: u64) -> String {
         self.0.observed.read_at_ms = self.0.observed.read_at_ms.max(minute * 60_000);
         let status = self.0.next();
@@ -166,9 +166,9 @@ fn an_older_backup_that_disappears_is_a_loss_only_if_retention_would_keep_it() {
         cluster.set_backup(schedule, 47, &lost(47));
         cluster.set_backup(Some("hourly"), 107, &completed(107));
         assert_eq!(cluster.attention_at(110), if is_loss { "BackupGone" } else { "" }, "{schedule:?} {retention}");
-        let (round, status) = (&cluster.0, &cluster.0.cluster.status);
+        let (setup, status) = (&cluster.0, &cluster.0.cluster.status);
         assert_eq!(events(&well, status).contains(&"BackupGone"), is_loss);
-        assert_eq!(build_sample(round.input(&round.observed), status).loss_seen_at.is_some(), is_loss);
+        assert_eq!(build_sample(setup.input(&setup.observed), status).loss_seen_at.is_some(), is_loss);
     }
 }
 
@@ -210,12 +210,12 @@ fn a_kill_by_the_supervisor_is_recorded_and_told_once() {
 
 #[test]
 fn in_mode_preferred_commits_never_wait_for_no_replica_and_that_mode_is_not_advised() {
-    let mut round = Round::new(&REQUIRED.replace("Required", "Preferred"), settled(at(1), "1", 1));
-    round.observed.pods[0].answer.as_mut().unwrap().standbys.clear();
-    let waiting = (0..5).map(|_| round.next()).last().unwrap();
-    // The round has lowered the number after it observed the wait.
-    round.register().quorum.acks = 0;
-    assert_eq!(value(&round.status(), "PrimaryAvailable").0, "True");
+    let mut setup = StatusSetup::new(&REQUIRED.replace("Required", "Preferred"), settled(at(1), "1", 1));
+    setup.observed.pods[0].answer.as_mut().unwrap().standbys.clear();
+    let waiting = (0..5).map(|_| setup.next()).last().unwrap();
+    // The reconcile has lowered the number after it observed the wait.
+    setup.register().quorum.acks = 0;
+    assert_eq!(value(&setup.status(), "PrimaryAvailable").0, "True");
     assert_eq!(value(&waiting, "PrimaryAvailable").1, "CommitsWait");
     assert!(!condition(&waiting, "PrimaryAvailable").message.contains("set spec.synchronous.mode"));
 }

@@ -8,40 +8,40 @@ use crate::context::roles::{SpecVerdict, Verdict};
 const WIKI: &str = "{instances: 3, storage: {size: 10Gi}, roles: [{name: wiki, databases: [{name: wiki}]}]}";
 
 /// The primary of the current term has answered.
-fn answered(spec: &str, problems: Vec<RoleProblem>) -> Round {
-    let mut round = Round::new(spec, settled(at(1), "1", 1));
-    let (roles, term) = (round.cluster.roles.clone(), round.next().term);
-    round.roles = Some(SpecVerdict { roles, term, verdict: Verdict::Done(problems), missing_secrets: Vec::new() });
-    round.next();
-    round
+fn answered(spec: &str, problems: Vec<RoleProblem>) -> StatusSetup {
+    let mut setup = StatusSetup::new(spec, settled(at(1), "1", 1));
+    let (roles, term) = (setup.cluster.roles.clone(), setup.next().term);
+    setup.roles = Some(SpecVerdict { roles, term, verdict: Verdict::Done(problems), missing_secrets: Vec::new() });
+    setup.next();
+    setup
 }
 
 #[test]
 fn ready_waits_for_the_roles_after_a_new_term_and_after_they_changed() {
-    let changes: [fn(&mut Round); 2] = [
-        |round| (round.cluster.status.term, round.roles.as_mut().unwrap().term) = (Some(0), Some(0)),
-        |round| (round.cluster.generation, round.cluster.roles[0].createdb) = (99, Some(true)),
+    let changes: [fn(&mut StatusSetup); 2] = [
+        |setup| (setup.cluster.status.term, setup.roles.as_mut().unwrap().term) = (Some(0), Some(0)),
+        |setup| (setup.cluster.generation, setup.cluster.roles[0].createdb) = (99, Some(true)),
     ];
     for (change, is_restarted) in changes.into_iter().flat_map(|change| [(change, false), (change, true)]) {
-        let mut round = answered(WIKI, Vec::new());
-        change(&mut round);
-        round.roles.take_if(|_| is_restarted);
-        for status in [round.next(), round.next()] {
+        let mut setup = answered(WIKI, Vec::new());
+        change(&mut setup);
+        setup.roles.take_if(|_| is_restarted);
+        for status in [setup.next(), setup.next()] {
             assert_eq!(value(&status, "Ready"), ("False", "RolesPending"));
             assert_eq!(value(&status, "RolesCurrent"), ("Unknown", "RolesPending"));
         }
-        round.cluster.suspended = true;
-        assert_eq!(value(&round.next(), "Ready").0, "True");
+        setup.cluster.suspended = true;
+        assert_eq!(value(&setup.next(), "Ready").0, "True");
     }
 }
 
 #[test]
 fn neither_another_change_of_the_spec_nor_a_new_operator_interrupts_ready() {
-    let mut round = answered(WIKI, Vec::new());
-    round.cluster.generation += 1;
-    assert_eq!(value(&round.next(), "Ready").0, "True");
-    round.roles = None;
-    assert_eq!(value(&round.next(), "Ready").0, "True");
+    let mut setup = answered(WIKI, Vec::new());
+    setup.cluster.generation += 1;
+    assert_eq!(value(&setup.next(), "Ready").0, "True");
+    setup.roles = None;
+    assert_eq!(value(&setup.next(), "Ready").0, "True");
 }
 
 #[test]
@@ -51,9 +51,9 @@ fn a_refusal_takes_ready_away_only_together_with_an_owners_secret() {
         let status = answered(spec, refused.clone()).next();
         assert_eq!((value(&status, "Ready").0, value(&status, "RolesCurrent")), ("True", ("False", "RoleRefused")));
     }
-    let mut round = answered(WIKI, refused);
-    round.roles.as_mut().unwrap().missing_secrets.push("shop-wiki-app".into());
-    assert_eq!(value(&round.next(), "Ready"), ("False", "RoleSecretMissing"));
+    let mut setup = answered(WIKI, refused);
+    setup.roles.as_mut().unwrap().missing_secrets.push("shop-wiki-app".into());
+    assert_eq!(value(&setup.next(), "Ready"), ("False", "RoleSecretMissing"));
 }
 
 #[test]
@@ -70,10 +70,10 @@ fn special_rights_that_outlast_their_declaration_ask_for_attention_and_leave_the
 
 #[test]
 fn an_unusable_renewal_asks_for_attention_and_a_secret_that_is_not_made_is_not_named() {
-    let mut round = answered(MINIMAL, Vec::new());
-    round.secrets.certificates.unused_renewals.push("it lacks the key tls.key".into());
-    round.secrets.lacks_app = true;
-    let status = round.next();
+    let mut setup = answered(MINIMAL, Vec::new());
+    setup.secrets.certificates.unused_renewals.push("it lacks the key tls.key".into());
+    setup.secrets.lacks_app = true;
+    let status = setup.next();
     assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", Some("CertificateUnusable")));
     assert_eq!(status.app_secret, None);
 }

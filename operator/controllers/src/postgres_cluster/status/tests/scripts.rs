@@ -12,12 +12,12 @@ fn done(masking: Masking) -> ScriptsState {
     ScriptsState::Done { outdated: Vec::new(), masking }
 }
 
-fn answered(state: ScriptsState) -> Round {
-    let mut round = Round::new(SEED, settled(at(1), "1", 1));
-    let (scripts, term) = (round.cluster.scripts.clone(), round.next().term);
-    round.scripts = Some(ScriptsVerdict { scripts, term, state, databases: [("seed".into(), "wiki".into())].into() });
-    round.next();
-    round
+fn answered(state: ScriptsState) -> StatusSetup {
+    let mut setup = StatusSetup::new(SEED, settled(at(1), "1", 1));
+    let (scripts, term) = (setup.cluster.scripts.clone(), setup.next().term);
+    setup.scripts = Some(ScriptsVerdict { scripts, term, state, databases: [("seed".into(), "wiki".into())].into() });
+    setup.next();
+    setup
 }
 
 #[test]
@@ -36,39 +36,39 @@ fn a_cluster_is_ready_when_its_scripts_have_run_or_wait_for_a_migration() {
 
 #[test]
 fn a_result_outlasts_a_new_operator_but_not_a_new_term() {
-    let mut round = answered(done(Masking::default()));
-    round.scripts = None;
-    assert_eq!(value(&round.next(), "Ready").0, "True");
-    round.cluster.status.term = Some(0);
-    assert_eq!(value(&round.next(), "Ready"), ("False", "ScriptsPending"));
+    let mut setup = answered(done(Masking::default()));
+    setup.scripts = None;
+    assert_eq!(value(&setup.next(), "Ready").0, "True");
+    setup.cluster.status.term = Some(0);
+    assert_eq!(value(&setup.next(), "Ready"), ("False", "ScriptsPending"));
 }
 
 #[test]
 fn the_database_of_a_script_outlasts_a_new_operator() {
-    let mut round = answered(done(Masking::default()));
-    assert_eq!(condition(&round.next(), "ScriptsCurrent").message, "seed stays with the database wiki");
-    round.scripts = None;
-    assert_eq!(round.next().scripts[0].database, "wiki");
-    round.cluster.scripts.clear();
-    assert_eq!(round.next().scripts, []);
+    let mut setup = answered(done(Masking::default()));
+    assert_eq!(condition(&setup.next(), "ScriptsCurrent").message, "seed stays with the database wiki");
+    setup.scripts = None;
+    assert_eq!(setup.next().scripts[0].database, "wiki");
+    setup.cluster.scripts.clear();
+    assert_eq!(setup.next().scripts, []);
 }
 
 #[test]
 fn a_copy_that_was_not_masked_says_so_and_is_not_ready_on_old_volumes() {
-    let mut round = answered(done(Masking { unrun: vec!["mask".into()], ..Masking::default() }));
-    assert_eq!(value(&round.next(), "ScriptsCurrent"), ("True", "Current"), "it is no copy");
+    let mut setup = answered(done(Masking { unrun: vec!["mask".into()], ..Masking::default() }));
+    assert_eq!(value(&setup.next(), "ScriptsCurrent"), ("True", "Current"), "it is no copy");
     let from =
         "{cluster: shop, objectStore: {endpoint: 'https://s3', bucket: old, credentialsSecretRef: {name: keys}}}";
     let copy = format!("{{instances: 3, storage: {{size: 10Gi}}, bootstrap: {{recovery: {{from: {from}}}}}}}");
-    round.cluster.bootstrap = Round::new(&copy, settled(at(1), "1", 1)).cluster.bootstrap;
-    let status = round.next();
+    setup.cluster.bootstrap = StatusSetup::new(&copy, settled(at(1), "1", 1)).cluster.bootstrap;
+    let status = setup.next();
     assert_eq!((value(&status, "ScriptsCurrent"), value(&status, "Ready").0), (("False", "CopyNotMasked"), "True"));
     assert!(condition(&status, "ScriptsCurrent").message.contains("not masked by mask"));
     assert!(status.attention.unwrap().contains("CopyNotMasked"));
-    round.cluster.kept_claims = vec!["data-shop-0".into()];
-    assert_eq!(value(&round.next(), "Ready"), ("False", "CopyNotMasked"));
-    round.scripts.as_mut().unwrap().state = done(Masking { changed: vec!["mask".into()], ..Masking::default() });
-    assert_eq!(value(&round.next(), "Ready"), ("False", "CopyNotMasked"));
+    setup.cluster.kept_claims = vec!["data-shop-0".into()];
+    assert_eq!(value(&setup.next(), "Ready"), ("False", "CopyNotMasked"));
+    setup.scripts.as_mut().unwrap().state = done(Masking { changed: vec!["mask".into()], ..Masking::default() });
+    assert_eq!(value(&setup.next(), "Ready"), ("False", "CopyNotMasked"));
 }
 
 #[test]

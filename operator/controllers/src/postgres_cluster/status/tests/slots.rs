@@ -8,12 +8,12 @@ use pgherd_core::{
 use super::*;
 
 /// Gives each instance the slot `feed` in this state, or no slot, and publishes the status.
-fn show(round: &mut Round, states: [Option<SlotState>; 3]) -> PostgresClusterStatus {
-    for (pod, state) in round.observed.pods.iter_mut().zip(states) {
+fn show(setup: &mut StatusSetup, states: [Option<SlotState>; 3]) -> PostgresClusterStatus {
+    for (pod, state) in setup.observed.pods.iter_mut().zip(states) {
         pod.answer.as_mut().unwrap().health.slots =
             Some(state.map(|state| ("feed".into(), state)).into_iter().collect());
     }
-    round.next()
+    setup.next()
 }
 
 fn count_losses(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> usize {
@@ -25,39 +25,39 @@ fn count_losses(old: &PostgresClusterStatus, new: &PostgresClusterStatus) -> usi
 
 #[test]
 fn a_slot_without_a_usable_copy_is_named_with_what_helps() {
-    let mut round = Round::new(REQUIRED, settled(at(1), "1", 1));
-    let pending = show(&mut round, [Some(Failover), Some(UsableCopy), Some(PendingCopy)]);
+    let mut setup = StatusSetup::new(REQUIRED, settled(at(1), "1", 1));
+    let pending = show(&mut setup, [Some(Failover), Some(UsableCopy), Some(PendingCopy)]);
     assert_eq!(pending.logical_slots[0].copied_to, ["shop-1"]);
     assert_eq!(pending.logical_slots[0].missing_on, ["shop-2"]);
     assert!(pending.attention.as_ref().unwrap().contains("SlotsAtRisk"));
     let message = &condition(&pending, "SlotsSurvive").message;
     assert!(message.starts_with("a failover to shop-2 would lose the slot feed") && message.contains("heartbeat"));
 
-    let local = show(&mut round, [Some(Local), None, None]);
+    let local = show(&mut setup, [Some(Local), None, None]);
     assert!(condition(&local, "SlotsSurvive").message.contains("slot.failover=true"));
-    let safe = show(&mut round, [Some(Failover), Some(UsableCopy), Some(UsableCopy)]);
+    let safe = show(&mut setup, [Some(Failover), Some(UsableCopy), Some(UsableCopy)]);
     assert!(safe.condition("SlotsSurvive").is_none());
-    let dropped = show(&mut round, [None; 3]);
+    let dropped = show(&mut setup, [None; 3]);
     assert_eq!((dropped.logical_slots.len(), count_losses(&safe, &dropped)), (0, 0));
 }
 
 #[test]
 fn a_slot_that_the_primary_of_a_later_term_lacks_is_reported_once_and_shown_for_a_day() {
-    let mut round = Round::new(REQUIRED, settled(at(1), "1", 1));
-    let before = show(&mut round, [Some(Failover), Some(PendingCopy), Some(PendingCopy)]);
-    let term = Term(round.register().term.0 + 1);
-    (round.register().term, round.register().seal_term) = (term, term);
-    round.observed.pods[0].answer.as_mut().unwrap().term = term;
-    let lost = show(&mut round, [None; 3]);
+    let mut setup = StatusSetup::new(REQUIRED, settled(at(1), "1", 1));
+    let before = show(&mut setup, [Some(Failover), Some(PendingCopy), Some(PendingCopy)]);
+    let term = Term(setup.register().term.0 + 1);
+    (setup.register().term, setup.register().seal_term) = (term, term);
+    setup.observed.pods[0].answer.as_mut().unwrap().term = term;
+    let lost = show(&mut setup, [None; 3]);
     assert_eq!(value(&lost, "SlotsSurvive"), ("False", "LogicalSlotsLost"));
-    let later = round.next();
+    let later = setup.next();
     assert_eq!((count_losses(&before, &lost), count_losses(&lost, &later)), (1, 0));
     assert_eq!(later.logical_slots, lost.logical_slots);
 
-    let again = show(&mut round, [Some(Failover), Some(UsableCopy), Some(UsableCopy)]);
+    let again = show(&mut setup, [Some(Failover), Some(UsableCopy), Some(UsableCopy)]);
     assert!(again.condition("SlotsSurvive").is_none() && again.logical_slots[0].lost_at.is_some());
-    let invalid = show(&mut round, [Some(Invalid), None, None]);
+    let invalid = show(&mut setup, [Some(Invalid), None, None]);
     assert_eq!(count_losses(&again, &invalid), 1);
-    round.observed.read_at_ms += 24 * 3_600_000;
-    assert!(show(&mut round, [None; 3]).logical_slots.is_empty());
+    setup.observed.read_at_ms += 24 * 3_600_000;
+    assert!(show(&mut setup, [None; 3]).logical_slots.is_empty());
 }

@@ -8,29 +8,29 @@ use pgherd_core::{
 use super::*;
 use crate::postgres_cluster::decide::{Action, ChangeKind, decide};
 
-fn slow_down(round: &mut Round, ordinal: usize, part: SlowPart, stalled_ms: u64) {
-    let answer = round.observed.pods[ordinal].answer.as_mut().unwrap();
+fn slow_down(setup: &mut StatusSetup, ordinal: usize, part: SlowPart, stalled_ms: u64) {
+    let answer = setup.observed.pods[ordinal].answer.as_mut().unwrap();
     answer.slowness = Some(Slowness { part, silent_ms: 20_000, stalled_ms });
     answer.postgres_up = part == SlowPart::Disk;
 }
 
 /// The disk of shop-0 has stood still for 20 seconds.
-fn stalled(spec: &str) -> Round {
-    let mut round = Round::new(spec, settled(at(1), "1", 1));
-    slow_down(&mut round, 0, SlowPart::Disk, 20_000);
-    round.register().stall = Some(PrimaryStall { part: SlowPart::Disk, ms: 20_000, is_confirmed: false });
-    round
+fn stalled(spec: &str) -> StatusSetup {
+    let mut setup = StatusSetup::new(spec, settled(at(1), "1", 1));
+    slow_down(&mut setup, 0, SlowPart::Disk, 20_000);
+    setup.register().stall = Some(PrimaryStall { part: SlowPart::Disk, ms: 20_000, is_confirmed: false });
+    setup
 }
 
-fn plan(round: &mut Round) {
-    round.plan = decide(&round.cluster, &round.observed, &mut round.memory, at(round.observed.read_at_ms));
+fn plan(setup: &mut StatusSetup) {
+    setup.plan = decide(&setup.cluster, &setup.observed, &mut setup.memory, at(setup.observed.read_at_ms));
 }
 
 #[test]
 fn a_primary_that_commits_is_available_although_it_does_not_answer_its_agent() {
-    let mut round = Round::new(REQUIRED, settled(at(1), "1", 1));
-    slow_down(&mut round, 0, SlowPart::Postgres, 0);
-    let status = round.next();
+    let mut setup = StatusSetup::new(REQUIRED, settled(at(1), "1", 1));
+    slow_down(&mut setup, 0, SlowPart::Postgres, 0);
+    let status = setup.next();
     assert_eq!(value(&status, "PrimaryAvailable"), ("True", "Serving"));
     assert_eq!(
         condition(&status, "Responsive").message,
@@ -41,11 +41,11 @@ fn a_primary_that_commits_is_available_although_it_does_not_answer_its_agent() {
 
 #[test]
 fn a_stalled_primary_is_kept_while_a_voter_is_slow_too_and_the_status_says_why() {
-    let mut round = stalled(REQUIRED);
-    slow_down(&mut round, 1, SlowPart::Disk, 20_000);
-    plan(&mut round);
-    assert_eq!(round.plan.action, Action::Nothing);
-    let status = round.next();
+    let mut setup = stalled(REQUIRED);
+    slow_down(&mut setup, 1, SlowPart::Disk, 20_000);
+    plan(&mut setup);
+    assert_eq!(setup.plan.action, Action::Nothing);
+    let status = setup.next();
     assert_eq!(value(&status, "PrimaryAvailable"), ("False", "PrimaryStalled"));
     assert_eq!(
         condition(&status, "PrimaryAvailable").message,
@@ -56,9 +56,9 @@ fn a_stalled_primary_is_kept_while_a_voter_is_slow_too_and_the_status_says_why()
 
 #[test]
 fn a_stall_is_confirmed_for_healthy_replicas_once_the_users_timeout_is_over() {
-    let mut round = stalled(REQUIRED);
-    plan(&mut round);
-    let Action::Change { register, kind: ChangeKind::Stall } = &round.plan.action else { panic!("{:?}", round.plan) };
+    let mut setup = stalled(REQUIRED);
+    plan(&mut setup);
+    let Action::Change { register, kind: ChangeKind::Stall } = &setup.plan.action else { panic!("{:?}", setup.plan) };
     assert!(register.confirmed_stall().is_some());
 
     let mut tolerant =

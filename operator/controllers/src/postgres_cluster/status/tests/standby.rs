@@ -18,9 +18,9 @@ use crate::postgres_cluster::{
     test_support::standby,
 };
 
-fn following(value: &str, register: &Register) -> Round {
+fn following(value: &str, register: &Register) -> StatusSetup {
     let pods = vec![pod(0, Some("replica"), Some(follower(0, 5))), pod(1, Some("replica"), Some(follower(1, 9)))];
-    Round::new(&standby(value), observed(at(1), register, "v", pods))
+    StatusSetup::new(&standby(value), observed(at(1), register, "v", pods))
 }
 
 fn word(status: &PostgresClusterStatus, type_: &str) -> (String, String) {
@@ -29,12 +29,12 @@ fn word(status: &PostgresClusterStatus, type_: &str) -> (String, String) {
 
 #[test]
 fn a_standby_that_follows_is_ready_shows_its_time_and_raises_no_alarm() {
-    let round = following("{}", &Register::default());
-    let status = round.status();
+    let setup = following("{}", &Register::default());
+    let status = setup.status();
     assert_eq!((word(&status, READY), &status.attention), (("True".into(), "Standby".into()), &None));
     assert_eq!((status.ready_instances.as_deref(), status.version.as_deref()), (Some("2/2"), Some("17.11")));
     assert_eq!(status.standby.clone().unwrap().reached_time, Some(at(9).wall.to_string()));
-    let sample = sample::build_sample(round.input(&round.observed), &status);
+    let sample = sample::build_sample(setup.input(&setup.observed), &status);
     assert_eq!(
         (sample.primary_available, sample.without_backup_since, sample.standby_following),
         (None, None, Some(true))
@@ -43,14 +43,14 @@ fn a_standby_that_follows_is_ready_shows_its_time_and_raises_no_alarm() {
 
 #[test]
 fn a_standby_with_both_ways_shows_its_best_instance_and_only_kept_commits_need_the_user() {
-    let mut round = following("{}", &Register::default());
-    assert_eq!(round.status().standby.unwrap().via, None);
+    let mut setup = following("{}", &Register::default());
+    assert_eq!(setup.status().standby.unwrap().via, None);
     let mut show = |pod: usize, obstacle: Option<&str>, seconds_at_risk, kept: Option<&str>| {
-        let own = round.observed.pods[pod].answer.as_mut().unwrap().follower.as_mut().unwrap();
+        let own = setup.observed.pods[pod].answer.as_mut().unwrap().follower.as_mut().unwrap();
         own.stream = Some(StreamReport { obstacle: obstacle.map(str::to_owned), seconds_at_risk });
         own.kept_commits = kept.map(str::to_owned);
-        let status = round.status();
-        let sample = sample::build_sample(round.input(&round.observed), &status);
+        let status = setup.status();
+        let sample = sample::build_sample(setup.input(&setup.observed), &status);
         let figures = (sample.standby_streams, sample.standby_seconds_at_risk, sample.standby_following);
         (status.standby.clone().unwrap().via.unwrap(), figures, status)
     };
@@ -72,13 +72,13 @@ fn each_trouble_has_its_word_and_raises_the_alarm_while_reads_go_on() {
         (TroubleKind::ReplayStalled, Reason::ReplayStalled),
         (TroubleKind::CopyingAnew, Reason::CopyingAnew),
     ] {
-        let mut round = following("{}", &Register::default());
+        let mut setup = following("{}", &Register::default());
         let trouble = Some(Trouble { kind, message: "why".to_owned() });
-        round.observed.pods[1].answer.as_mut().unwrap().follower.as_mut().unwrap().trouble = trouble;
-        let status = round.status();
+        setup.observed.pods[1].answer.as_mut().unwrap().follower.as_mut().unwrap().trouble = trouble;
+        let status = setup.status();
         assert_eq!((status.attention.as_deref(), status.is_true(READY)), (Some(reason.as_str()), true));
         assert_eq!(status.condition(STANDBY).unwrap().message, "shop-1: why");
-        assert_eq!(sample::build_sample(round.input(&round.observed), &status).standby_following, Some(false));
+        assert_eq!(sample::build_sample(setup.input(&setup.observed), &status).standby_following, Some(false));
     }
 }
 
@@ -100,7 +100,7 @@ fn a_standby_with_promote_is_not_ready_before_it_takes_writes() {
 #[test]
 fn a_standby_that_hibernates_is_not_asked_for_a_backup() {
     let spec = standby("{}").replace("instances: 2", "instances: 0");
-    let status = Round::new(&spec, observed(at(1), &Register::default(), "v", Vec::new())).status();
+    let status = StatusSetup::new(&spec, observed(at(1), &Register::default(), "v", Vec::new())).status();
     assert_eq!((word(&status, READY), &status.attention), (("True".into(), "Hibernated".into()), &None));
     assert_eq!(word(&status, BACKUP_HEALTHY), ("Unknown".into(), "Standby".into()));
 }
@@ -108,9 +108,9 @@ fn a_standby_that_hibernates_is_not_asked_for_a_backup() {
 #[test]
 fn an_instance_that_has_replayed_all_that_it_has_fetched_claims_no_lag() {
     for (ms, shown) in [(0, None), (60_000, Some(60))] {
-        let mut round = following("{}", &Register::default());
-        round.observed.pods[0].answer.as_mut().unwrap().health.lag = Some(ReplicaLag { ms, ..ReplicaLag::default() });
-        assert_eq!(round.status().members[0].lag_seconds, shown);
+        let mut setup = following("{}", &Register::default());
+        setup.observed.pods[0].answer.as_mut().unwrap().health.lag = Some(ReplicaLag { ms, ..ReplicaLag::default() });
+        assert_eq!(setup.status().members[0].lag_seconds, shown);
     }
 }
 
@@ -127,10 +127,12 @@ fn a_standby_of_a_server_is_ready_to_take_over_only_when_it_is_checked_close_and
         let mut instance = follower(0, 5);
         let own = instance.follower.as_mut().unwrap();
         (own.readiness, own.source_lsn) = (readiness, Some(Lsn(source_lsn)));
-        let mut round =
-            Round::new(spec, observed(at(1), &Register::default(), "v", vec![pod(0, Some("replica"), Some(instance))]));
-        round.source.lockouts = Some(Vec::new());
-        assert_eq!(word(&round.status(), READY_TO_TAKE_OVER).1, expected);
+        let mut setup = StatusSetup::new(
+            spec,
+            observed(at(1), &Register::default(), "v", vec![pod(0, Some("replica"), Some(instance))]),
+        );
+        setup.source.lockouts = Some(Vec::new());
+        assert_eq!(word(&setup.status(), READY_TO_TAKE_OVER).1, expected);
     }
     assert!(following("{}", &Register::default()).status().condition(READY_TO_TAKE_OVER).is_none());
 }

@@ -8,27 +8,27 @@ use super::*;
 
 #[test]
 fn an_audit_setting_without_its_module_gets_a_warning_with_the_remedy() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
-    round.cluster.parameters.insert("pgaudit.log".into(), "ddl".into());
-    let status = round.next();
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
+    setup.cluster.parameters.insert("pgaudit.log".into(), "ddl".into());
+    let status = setup.next();
     assert_eq!(status.attention.as_deref(), Some("ModuleNotLoaded"));
     assert!(status.condition("SpecFollowed").unwrap().message.contains("add pgaudit to shared_preload_libraries"));
 }
 
 #[test]
 fn a_migration_that_keeps_failing_fires_the_general_alert() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
-    round.cluster.migration = Some(Default::default());
-    round.cluster.status.migration.get_or_insert_default().failing = true;
-    assert_eq!(round.next().list_needs(at(1).wall), ["MigrationFailing"]);
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
+    setup.cluster.migration = Some(Default::default());
+    setup.cluster.status.migration.get_or_insert_default().failing = true;
+    assert_eq!(setup.next().list_needs(at(1).wall), ["MigrationFailing"]);
 }
 
 #[test]
 fn the_conditions_describe_the_migration_of_the_same_status() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
-    round.cluster.migration = Some(Default::default());
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
+    setup.cluster.migration = Some(Default::default());
     let build_first_status = |migration: MigrationStatus| {
-        let status = build_status(StatusInput { migration: Some(&migration), ..round.input(&round.observed) });
+        let status = build_status(StatusInput { migration: Some(&migration), ..setup.input(&setup.observed) });
         assert_eq!(status.migration, Some(migration));
         status
     };
@@ -42,10 +42,10 @@ fn the_conditions_describe_the_migration_of_the_same_status() {
 #[test]
 fn the_reason_of_ready_tells_which_cluster_of_a_migration_takes_no_writes() {
     let ready = |phase: &str, leads_to: Option<&str>| {
-        let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
-        round.cluster.status.migration.get_or_insert_default().phase = phase.into();
-        round.observed.leads_to = leads_to.map(str::to_owned);
-        let status = round.next();
+        let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
+        setup.cluster.status.migration.get_or_insert_default().phase = phase.into();
+        setup.observed.leads_to = leads_to.map(str::to_owned);
+        let status = setup.next();
         assert!(status.is_true("Ready") && status.list_needs(at(1).wall).is_empty(), "{status:?}");
         status.condition("Ready").unwrap().reason.clone()
     };

@@ -1,4 +1,4 @@
-//! The preference over rounds made by hand. shop-0 is the primary, and the node of shop-2 is preferred.
+//! The preference over reconciles made by hand. shop-0 is the primary, and the node of shop-2 is preferred.
 
 use pgherd_core::cluster::{
     place::ReturnObstacle,
@@ -32,7 +32,7 @@ impl Scene {
         Self { cluster: validated(&spec), memory: Memory::default(), second: 0 }
     }
 
-    /// A round whose record is not published.
+    /// A reconcile whose record is not published.
     fn decide(&mut self, change: impl FnOnce(&mut Observed)) -> Plan {
         self.second += 1;
         let now = at(self.second * 1_000);
@@ -43,19 +43,19 @@ impl Scene {
         decide(&self.cluster, &seen, &mut self.memory, now)
     }
 
-    fn round(&mut self, change: impl FnOnce(&mut Observed)) -> Plan {
+    fn reconcile(&mut self, change: impl FnOnce(&mut Observed)) -> Plan {
         let plan = self.decide(change);
         self.cluster.status.preference = plan.changes.place.as_ref().map(|place| place.record.clone());
         plan
     }
 
-    /// After how many seconds of healthy rounds a switchover to shop-2 begins, if it does within half an hour.
+    /// After how many seconds of healthy reconciles a switchover to shop-2 begins, if it does within half an hour.
     fn await_return(&mut self) -> Option<u64> {
-        (0..1_800).find(|_| find_begun(&self.round(|_| ())) == Some("shop-2"))
+        (0..1_800).find(|_| find_begun(&self.reconcile(|_| ())) == Some("shop-2"))
     }
 
     fn placement(&mut self, change: impl FnOnce(&mut Observed)) -> Option<Placement> {
-        self.round(change).changes.place?.placement
+        self.reconcile(change).changes.place?.placement
     }
 
     /// A new operator finds that the role has come from shop-2 in this way.
@@ -65,7 +65,7 @@ impl Scene {
         self.cluster.status.preference =
             Some(PreferenceStatus { node_selector, pod, node, switchover_requested, ..PreferenceStatus::default() });
         let note = FailoverNote { from: "shop-2".into(), kind, ..FailoverNote::default() };
-        self.round(|seen| seen.register.as_mut().unwrap().view.register.failover = Some(note));
+        self.reconcile(|seen| seen.register.as_mut().unwrap().view.register.failover = Some(note));
         self.memory = Memory::default();
     }
 }
@@ -99,18 +99,18 @@ fn a_failure_doubles_the_wait_also_for_the_next_operator() {
 fn a_node_that_fails_every_two_minutes_never_gets_the_primary() {
     let mut scene = Scene::new("");
     for second in 0..1_200 {
-        let plan = scene.round(|seen| _ = seen.pods[2].answer.take_if(|_| second % 120 >= 110));
+        let plan = scene.reconcile(|seen| _ = seen.pods[2].answer.take_if(|_| second % 120 >= 110));
         assert_eq!(find_begun(&plan), None, "{second}");
     }
     assert_eq!(scene.cluster.status.preference.as_ref().unwrap().failures[0].count, 10);
     scene.memory = Memory::default();
-    let drained = scene.round(|seen| seen.draining = Some(["node-0".to_owned()].into()));
+    let drained = scene.reconcile(|seen| seen.draining = Some(["node-0".to_owned()].into()));
     assert_eq!(find_begun(&drained), Some("shop-1"));
 }
 
 #[test]
 fn a_drain_begins_at_once_and_goes_to_the_preferred_node() {
-    let drained = Scene::new("").round(|seen| seen.draining = Some(["node-0".to_owned()].into()));
+    let drained = Scene::new("").reconcile(|seen| seen.draining = Some(["node-0".to_owned()].into()));
     assert_eq!(find_begun(&drained), Some("shop-2"));
 }
 
@@ -132,7 +132,7 @@ fn a_users_switchover_begins_once_it_is_on_record_or_that_has_failed_for_five_se
         scene
     };
     let (mut written, mut unwritten) = (asked(), asked());
-    assert_eq!((0..60).find(|_| find_begun(&written.round(|_| ())).is_some()), Some(1));
+    assert_eq!((0..60).find(|_| find_begun(&written.reconcile(|_| ())).is_some()), Some(1));
     assert_eq!((0..60).find(|_| find_begun(&unwritten.decide(|_| ())).is_some()), Some(5));
 }
 
@@ -141,12 +141,12 @@ fn a_return_that_is_withdrawn_is_tried_again_after_twice_the_time() {
     let mut scene = Scene::new("");
     assert_eq!(scene.await_return(), Some(300));
     for _ in 0..33 {
-        scene.round(|seen| {
+        scene.reconcile(|seen| {
             let register = &mut seen.register.as_mut().unwrap().view.register;
             *register = register_handed_over(register, Some("shop-2"), "").unwrap();
         });
     }
-    // The wait has begun with the last of those rounds.
+    // The wait has begun with the last of those reconciles.
     assert_eq!(scene.await_return(), Some(599));
 }
 

@@ -3,7 +3,7 @@
 use pgherd_core::cluster::rollout::InstanceState;
 use serde_json::{Map, Value};
 
-use super::{Round, STALL_TIMEOUT_MS, message::list_changed, resize::RESOURCES};
+use super::{RolloutPlanner, STALL_TIMEOUT_MS, message::list_changed, resize::RESOURCES};
 use crate::postgres_cluster::observe::ObservedPod;
 
 /// Once nobody has served for so many milliseconds it is enough that an instance has made no progress for as long, where it is known why
@@ -23,7 +23,7 @@ const UNSCHEDULED: [&str; 7] = [
     "/imagePullSecrets",
 ];
 
-impl Round<'_> {
+impl RolloutPlanner<'_> {
     /// An instance that has the change and does not get anywhere, while no other one runs with it: then the change is at fault.
     pub(super) fn find_failure(&self, worked: &Map<String, Value>) -> Option<String> {
         let now_ms = self.input.now.monotonic_ms;

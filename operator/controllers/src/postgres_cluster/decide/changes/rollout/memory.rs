@@ -1,4 +1,4 @@
-//! What a rollout carries from round to round. Losing it costs time.
+//! What a rollout carries from one reconcile to the next. Losing it costs time.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub(super) struct Tried {
 }
 
 impl RolloutMemory {
-    /// Takes in the round.
+    /// Takes in the reconcile.
     pub(super) fn observe(&mut self, input: &PlanInput<'_>, instances: &BTreeMap<String, Instance>, has_begun: bool) {
         let now_ms = input.now.monotonic_ms;
         let is_away = input.view.admitting_primary().is_none() || input.view.commits_wait();

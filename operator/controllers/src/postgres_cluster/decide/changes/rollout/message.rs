@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use pgherd_core::cluster::rollout::RolloutStep;
 use serde_json::{Map, Value};
 
-use super::{PrimaryUpdate, RESTARTED_AT, Round, instances::count_current};
+use super::{PrimaryUpdate, RESTARTED_AT, RolloutPlanner, instances::count_current};
 use crate::postgres_cluster::decide::holder_name;
 
 const PARAMETERS: &str = "/postgresql/parameters";
 
-impl Round<'_> {
+impl RolloutPlanner<'_> {
     pub(super) fn describe(&self, step: &RolloutStep, worked: &Map<String, Value>, replicas: u32) -> String {
         let holder = holder_name(self.input.view.register);
         let next = match step {

@@ -2,10 +2,10 @@
 
 use pgherd_core::cluster::unreplicated::find_unavoidable_loss;
 
-use super::{Action, Plan, PlannedAction, PrimaryUpdate, Round, restart};
+use super::{Action, Plan, PlannedAction, PrimaryUpdate, RolloutPlanner, restart};
 use crate::postgres_cluster::decide::changes::switchover::barred;
 
-impl Round<'_> {
+impl RolloutPlanner<'_> {
     /// A switchover is quicker, so the primary restarts in place only if that keeps something.
     pub(super) fn choose_primary_update(&self) -> PrimaryUpdate {
         let keeps_volume =

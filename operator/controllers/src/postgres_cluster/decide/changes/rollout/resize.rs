@@ -71,7 +71,7 @@ impl Asked {
         }
     }
 
-    /// The round had no room for the request.
+    /// The reconcile had no room for the request.
     pub(super) fn forget(&mut self, uid: &str) {
         self.0.remove(uid);
     }

@@ -6,7 +6,7 @@ use pgherd_core::cluster::{
 };
 use serde_json::{Map, Value};
 
-use super::Round;
+use super::RolloutPlanner;
 use crate::{
     pod::claims::{ClaimName, VolumeKind},
     postgres_cluster::{
@@ -21,7 +21,7 @@ use crate::{
     },
 };
 
-impl Round<'_> {
+impl RolloutPlanner<'_> {
     /// Why the instance of this step can't give its volumes up now.
     pub(super) fn find_needed_volume(&self, step: &RolloutStep) -> Option<String> {
         let (cluster, observed) = (self.input.cluster, self.input.observed);

@@ -32,11 +32,11 @@ impl Cluster {
     }
 
     fn next_action(&mut self) -> Action {
-        (0..20).map(|_| self.rounds(1).action).find(|action| *action != Action::Nothing).unwrap_or_default()
+        (0..20).map(|_| self.reconciles(1).action).find(|action| *action != Action::Nothing).unwrap_or_default()
     }
 
-    /// The next round, so many seconds later, over this register.
-    fn round_over(&mut self, register: &Register, seconds: u64) -> Plan {
+    /// The next reconcile, so many seconds later, over this register.
+    fn reconcile_over(&mut self, register: &Register, seconds: u64) -> Plan {
         self.now_ms += seconds * 1_000;
         self.seen.read_at_ms = self.now_ms;
         self.seen.register.as_mut().expect("a register").view.register = register.clone();
@@ -65,9 +65,9 @@ fn the_primary_restarts_in_place_only_for_rows_that_the_user_wants_to_keep() {
 #[test]
 fn a_drain_moves_the_role_although_a_restart_in_place_is_due() {
     let mut cluster = Cluster::before_primary("", report(&["cache"]));
-    cluster.rounds(3);
+    cluster.reconciles(3);
     cluster.seen.draining = Some(["node-0".to_owned()].into());
-    assert!(!written(cluster.rounds(10).action).awaits_restart());
+    assert!(!written(cluster.reconciles(10).action).awaits_restart());
 }
 
 #[test]
@@ -85,24 +85,25 @@ fn the_stopped_primary_gets_a_new_pod_and_a_replica_takes_over_only_after_a_minu
         let stopped = Register { released: true, shutdown_lsn: Some(Lsn(9)), ..written(cluster.next_action()) };
         let agent = cluster.agent(0);
         (agent.phase, agent.postgres_up, agent.is_primary) = (Phase::Waiting, false, false);
-        let action = cluster.round_over(&stopped, 1).action;
+        let action = cluster.reconcile_over(&stopped, 1).action;
         assert!(matches!(&action, Action::Planned(PlannedAction::Restart(it)) if it.pod == "shop-0"), "{action:?}");
         let mut pod = cluster.seen.pods.remove(0);
         assert_eq!(
-            [50, 59].map(|seconds| cluster.round_over(&stopped, seconds).action),
+            [50, 59].map(|seconds| cluster.reconcile_over(&stopped, seconds).action),
             [Action::Nothing, Action::Nothing]
         );
         if returns {
             (pod.uid, pod.revision) = ("new".to_owned(), Some("r2".to_owned()));
             cluster.seen.pods.insert(0, pod);
             "new".clone_into(&mut cluster.agent(0).pod_uid);
-            let Action::Change { register, kind: ChangeKind::Regrant } = cluster.round_over(&stopped, 1).action else {
+            let Action::Change { register, kind: ChangeKind::Regrant } = cluster.reconcile_over(&stopped, 1).action
+            else {
                 panic!("the primary does not go on")
             };
             assert_eq!((register.timeline, register.holder.unwrap().pod_uid), (stopped.timeline, "new".to_owned()));
         } else {
-            let given_up = written(cluster.round_over(&stopped, 1).action);
-            assert!(matches!(cluster.round_over(&given_up, 1).action, Action::Failover(_)));
+            let given_up = written(cluster.reconcile_over(&stopped, 1).action);
+            assert!(matches!(cluster.reconcile_over(&given_up, 1).action, Action::Failover(_)));
         }
     }
 }
@@ -110,13 +111,13 @@ fn the_stopped_primary_gets_a_new_pod_and_a_replica_takes_over_only_after_a_minu
 #[test]
 fn an_agent_of_the_last_release_is_not_asked_to_hand_over_before_its_pod_ends() {
     let mut cluster = Cluster::before_primary("", None);
-    cluster.rounds(3);
+    cluster.reconciles(3);
     let (held, pod) = (cluster.seen.register().expect("a register").clone(), cluster.seen.pods[0].clone());
     assert!(matches!(cluster.next_action(), Action::Planned(PlannedAction::Restart(it)) if it.pod == "shop-0"));
     cluster.seen.pods[0] = ObservedPod { terminating: true, ..pod };
-    assert_eq!(cluster.round_over(&held, 1).action, Action::Nothing);
+    assert_eq!(cluster.reconcile_over(&held, 1).action, Action::Nothing);
     cluster.agent(0).is_ending = true;
-    assert!(written(cluster.round_over(&held, 1).action).awaits_restart());
+    assert!(written(cluster.reconcile_over(&held, 1).action).awaits_restart());
 }
 
 #[test]
@@ -125,9 +126,9 @@ fn the_switchover_of_a_rollout_is_withdrawn_if_rows_arrive_during_its_checkpoint
     let asked = written(cluster.next_action());
     let is_withdrawn =
         |plan: Plan| matches!(plan.action, Action::Planned(PlannedAction::HandOver(SwitchoverStep::Withdraw { .. })));
-    assert!(!is_withdrawn(cluster.round_over(&asked, 1)));
+    assert!(!is_withdrawn(cluster.reconcile_over(&asked, 1)));
     cluster.agent(0).health.unlogged = report(&["cache"]);
-    assert!(is_withdrawn(cluster.round_over(&asked, 1)));
+    assert!(is_withdrawn(cluster.reconcile_over(&asked, 1)));
 }
 
 #[test]
@@ -141,8 +142,8 @@ fn a_primary_that_was_elected_with_damage_is_left_once_a_sound_replica_has_caugh
         cluster.agent(ordinal).health.checksum_failures = 1;
     }
     let level = std::mem::take(&mut cluster.agent(2).replayed_lsn);
-    assert_eq!(cluster.round_over(&elected, 1).action, Action::Nothing);
+    assert_eq!(cluster.reconcile_over(&elected, 1).action, Action::Nothing);
     cluster.agent(2).replayed_lsn = level;
-    let handover = written(cluster.round_over(&elected, 1).action).handover.expect("a handover");
+    let handover = written(cluster.reconcile_over(&elected, 1).action).handover.expect("a handover");
     assert_eq!(handover.target.as_deref(), Some("shop-2"));
 }

@@ -84,7 +84,8 @@ fn name_phase(phase: StepPhase) -> UpgradePhase {
     }
 }
 
-/// Without a step an upgrade is starting, completed or cancelled. The register says which: the round that wrote it may have had no time for the status.
+/// Without a step an upgrade is starting, completed or cancelled.
+/// The register says which: the reconcile that wrote it may have had no time for the status.
 fn describe_end(input: &PlanInput<'_>) -> Option<UpgradeStatus> {
     let cluster = input.cluster;
     let known = cluster.status.upgrade.as_ref().filter(|known| known.phase != UpgradePhase::Completed)?;

@@ -26,16 +26,16 @@ fn kept(earlier: Option<PostgresCluster>) -> References {
     }
 }
 
-fn new_round() -> Round {
-    Round::new(MINIMAL, settled(at(1), "1", 1))
+fn new_setup() -> StatusSetup {
+    StatusSetup::new(MINIMAL, settled(at(1), "1", 1))
 }
 
-/// Runs three rounds. Returns for each whether the instances refuse clients, and whether the cluster is Ready.
-fn follow(object: &mut PostgresCluster, references: &References, round: &mut Round) -> [(bool, bool); 3] {
+/// Runs three reconciles. Returns for each whether the instances refuse clients, and whether the cluster is Ready.
+fn follow(object: &mut PostgresCluster, references: &References, setup: &mut StatusSetup) -> [(bool, bool); 3] {
     [(); 3].map(|()| {
-        round.cluster = validate_cluster(object, references, &images()).unwrap();
-        let is_closed = build_instance_config(&round.cluster, 3).awaits_masking;
-        (is_closed, object.status.insert(round.next()).is_true("Ready"))
+        setup.cluster = validate_cluster(object, references, &images()).unwrap();
+        let is_closed = build_instance_config(&setup.cluster, 3).awaits_masking;
+        (is_closed, object.status.insert(setup.next()).is_true("Ready"))
     })
 }
 
@@ -45,40 +45,40 @@ const SERVING: [(bool, bool); 3] = [(false, true); 3];
 #[test]
 fn data_from_another_recovery_or_from_none_is_not_served_until_the_recovery_is_removed() {
     for earlier in [None, Some(recover("other", "")), Some(recover("old", "target: {immediate: true}"))] {
-        let (mut object, references, mut round) = (recover("old", ""), kept(earlier), new_round());
-        assert_eq!(follow(&mut object, &references, &mut round), CLOSED);
+        let (mut object, references, mut setup) = (recover("old", ""), kept(earlier), new_setup());
+        assert_eq!(follow(&mut object, &references, &mut setup), CLOSED);
         assert_eq!(value(object.status.as_ref().unwrap(), "Stalled"), ("True", "RecoverySkipped"));
         object.spec.bootstrap = None;
-        assert_eq!(follow(&mut object, &references, &mut round), SERVING);
+        assert_eq!(follow(&mut object, &references, &mut setup), SERVING);
     }
 }
 
 #[test]
-fn data_from_the_same_recovery_serves_from_the_first_round_on() {
+fn data_from_the_same_recovery_serves_from_the_first_reconcile_on() {
     let references = kept(Some(recover("old", "letPostgresTry: true")));
-    assert_eq!(follow(&mut recover("old", ""), &references, &mut new_round()), SERVING);
+    assert_eq!(follow(&mut recover("old", ""), &references, &mut new_setup()), SERVING);
 }
 
 #[test]
 fn a_recovery_into_old_but_empty_claims_serves_once_it_is_done() {
-    let mut round = new_round();
+    let mut setup = new_setup();
     let source = SourceReport { source: DataSource::Recovery, from: "b1".into(), ..SourceReport::default() };
-    round.observed.pods[0].answer.as_mut().unwrap().source = Some(source);
-    let [_, rest @ ..] = follow(&mut recover("old", ""), &kept(None), &mut round);
+    setup.observed.pods[0].answer.as_mut().unwrap().source = Some(source);
+    let [_, rest @ ..] = follow(&mut recover("old", ""), &kept(None), &mut setup);
     assert_eq!(rest, [(false, true); 2]);
 }
 
 #[test]
 fn old_volumes_behind_new_claims_are_not_served_either() {
-    let mut round = new_round();
-    round.register().seal_term = Term(4);
-    let [first, rest @ ..] = follow(&mut recover("old", ""), &References::default(), &mut round);
+    let mut setup = new_setup();
+    setup.register().seal_term = Term(4);
+    let [first, rest @ ..] = follow(&mut recover("old", ""), &References::default(), &mut setup);
     assert_eq!((first.1, rest), (false, [(true, false); 2]));
 }
 
 #[test]
 fn a_cluster_that_serves_already_is_not_closed() {
-    let (mut object, mut round) = (recover("old", ""), new_round());
-    follow(&mut object, &kept(Some(recover("old", ""))), &mut round);
-    assert_eq!(follow(&mut object, &kept(None), &mut round), SERVING);
+    let (mut object, mut setup) = (recover("old", ""), new_setup());
+    follow(&mut object, &kept(Some(recover("old", ""))), &mut setup);
+    assert_eq!(follow(&mut object, &kept(None), &mut setup), SERVING);
 }

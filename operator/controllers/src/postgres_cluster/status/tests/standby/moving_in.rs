@@ -13,21 +13,22 @@ use super::*;
 const OF_SERVER: &str = "bootstrap: {recovery: {from: {connectionSecretRef: {name: old}}, target: {standby: {}}}}";
 const OUTSIDE: &str = "outsideReplica: {role: mover}";
 
-fn checked(fields: &str, way_back: WayBack) -> Round {
+fn checked(fields: &str, way_back: WayBack) -> StatusSetup {
     let mut instance = follower(0, 5);
     let own = instance.follower.as_mut().unwrap();
     own.readiness = Some(Readiness { way_back: Some(way_back), ..Readiness::default() });
     own.source_lsn = Some(Lsn(5));
     let spec = format!("{{instances: 1, storage: {{size: 1Gi}}, {OF_SERVER}, {fields}}}");
-    Round::new(&spec, observed(at(1), &Register::default(), "v", vec![pod(0, Some("replica"), Some(instance))]))
+    StatusSetup::new(&spec, observed(at(1), &Register::default(), "v", vec![pod(0, Some("replica"), Some(instance))]))
 }
 
-fn promoted(fields: &str) -> Round {
-    let mut round = Round::new(&format!("{{instances: 3, storage: {{size: 1Gi}}, {fields}}}"), settled(at(1), "1", 1));
+fn promoted(fields: &str) -> StatusSetup {
+    let mut setup =
+        StatusSetup::new(&format!("{{instances: 3, storage: {{size: 1Gi}}, {fields}}}"), settled(at(1), "1", 1));
     let reached_time = Some("2026-12-26T14:00:00Z".to_owned());
-    round.cluster.status.standby = Some(StandbyStatus { reached_time, ..StandbyStatus::default() });
-    round.cluster.source_server_secret = Some("old".to_owned());
-    round
+    setup.cluster.status.standby = Some(StandbyStatus { reached_time, ..StandbyStatus::default() });
+    setup.cluster.source_server_secret = Some("old".to_owned());
+    setup
 }
 
 fn find_word(status: &PostgresClusterStatus, type_: &str) -> Option<String> {
@@ -36,21 +37,21 @@ fn find_word(status: &PostgresClusterStatus, type_: &str) -> Option<String> {
 
 #[test]
 fn the_readiness_waits_for_the_check_of_the_clients_and_names_them_without_blocking() {
-    let mut round = checked("", WayBack::default());
-    assert_eq!(value(&round.next(), READY_TO_TAKE_OVER), ("Unknown", "Waiting"));
+    let mut setup = checked("", WayBack::default());
+    assert_eq!(value(&setup.next(), READY_TO_TAKE_OVER), ("Unknown", "Waiting"));
     let lockout = |cause, role: &str| ClientLockout { cause, role: Some(role.into()), message: format!("of {role}") };
-    round.source.lockouts = Some(vec![lockout(LockoutCause::MaybeTls, "report")]);
-    let status = round.next();
+    setup.source.lockouts = Some(vec![lockout(LockoutCause::MaybeTls, "report")]);
+    let status = setup.next();
     assert_eq!((value(&status, READY_TO_TAKE_OVER).0, find_word(&status, CLIENTS_ADMITTED)), ("True", None));
 
-    round.source.lockouts.as_mut().unwrap().push(lockout(LockoutCause::Password, "app"));
-    let status = round.next();
+    setup.source.lockouts.as_mut().unwrap().push(lockout(LockoutCause::Password, "app"));
+    let status = setup.next();
     let ready = condition(&status, READY_TO_TAKE_OVER);
     assert!(ready.status == "True" && ready.message.starts_with("it would lock out app, so"), "{ready:?}");
     assert!(status.attention.as_ref().unwrap().contains("ClientsLockedOut"));
     assert_eq!(status.standby.as_ref().unwrap().differences, ["of report", "of app"]);
-    round.source.lockouts = None;
-    assert_eq!(round.next(), status, "another operator pod has not asked yet");
+    setup.source.lockouts = None;
+    assert_eq!(setup.next(), status, "another operator pod has not asked yet");
 }
 
 #[test]
@@ -78,26 +79,26 @@ fn only_a_former_server_that_takes_writes_beside_running_instances_raises_the_al
     use FormerServerState::{Gone, Replaced, Replica, TakesWrites, Unknown};
     let alarm = Some("FormerServerWrites".to_owned());
     let with = |state| {
-        let mut round = promoted("");
-        round.source.former_server = Some(FormerServerStatus { state, message: None });
-        round
+        let mut setup = promoted("");
+        setup.source.former_server = Some(FormerServerStatus { state, message: None });
+        setup
     };
     for state in [Gone, Replaced, Replica, Unknown] {
         assert_eq!(find_word(&with(state).next(), SOLE_WRITER), None, "{state:?}");
     }
-    let mut round = with(TakesWrites);
-    let status = round.next();
+    let mut setup = with(TakesWrites);
+    let status = setup.next();
     assert_eq!((find_word(&status, SOLE_WRITER), value(&status, READY).0), (alarm.clone(), "True"));
-    round.source.former_server = None;
-    assert_eq!(round.next(), status, "another operator pod has not asked yet");
-    round.observed.pods[0] = pod(0, Some("primary"), None);
-    assert_eq!(find_word(&round.next(), SOLE_WRITER), alarm, "a failover does not end it");
+    setup.source.former_server = None;
+    assert_eq!(setup.next(), status, "another operator pod has not asked yet");
+    setup.observed.pods[0] = pod(0, Some("primary"), None);
+    assert_eq!(find_word(&setup.next(), SOLE_WRITER), alarm, "a failover does not end it");
 
     let (mut stopped, mut unnamed) = (with(TakesWrites), with(TakesWrites));
     stopped.cluster.instances = 0;
     unnamed.cluster.source_server_secret = None;
-    for mut round in [stopped, unnamed] {
-        let status = round.next();
+    for mut setup in [stopped, unnamed] {
+        let status = setup.next();
         assert_eq!((find_word(&status, SOLE_WRITER), status.standby.unwrap().former_server), (None, None));
     }
 }
@@ -108,8 +109,8 @@ fn an_outside_replica_is_missed_only_after_it_was_there_and_changes_the_status_s
     let at = |replayed, wal_end, is_stalled| {
         Some(OutsideReplicaReport::Connected { replayed: Some(Lsn(replayed)), wal_end: Lsn(wal_end), is_stalled })
     };
-    let (mut round, absent) = (promoted(OUTSIDE), Some(OutsideReplicaReport::Absent));
-    assert_eq!(round.next().outside_replica, None, "an agent of 0.10.0 does not say");
+    let (mut setup, absent) = (promoted(OUTSIDE), Some(OutsideReplicaReport::Absent));
+    assert_eq!(setup.next().outside_replica, None, "an agent of 0.10.0 does not say");
     for (seconds, report, state, lag, word, is_written) in [
         (1, absent, NeverConnected, None, None, true),
         (600, absent, NeverConnected, None, None, false),
@@ -123,17 +124,17 @@ fn an_outside_replica_is_missed_only_after_it_was_there_and_changes_the_status_s
         (118, absent, Disconnected, None, None, false),
         (2, absent, Disconnected, None, Some("OutsideReplicaGone"), false),
     ] {
-        let before = round.cluster.status.outside_replica.clone();
-        round.observed.read_at_ms += (seconds - 1) * 1_000;
-        round.observed.pods[0].answer.as_mut().unwrap().health.outside_replica = report;
-        let status = round.next();
+        let before = setup.cluster.status.outside_replica.clone();
+        setup.observed.read_at_ms += (seconds - 1) * 1_000;
+        setup.observed.pods[0].answer.as_mut().unwrap().health.outside_replica = report;
+        let status = setup.next();
         assert_eq!(find_word(&status, OUTSIDE_REPLICA_CURRENT).as_deref(), word, "{report:?}");
         assert_eq!(status.outside_replica != before, is_written, "{report:?}");
         assert_eq!(status.outside_replica.map(|it| (it.state, it.lag_bytes)), Some((state, lag)));
     }
     for instances in [0, 3] {
-        round.cluster.instances = instances;
-        round.observed.read_at_ms += 600_000;
-        assert_eq!(find_word(&round.next(), OUTSIDE_REPLICA_CURRENT), None, "hibernated time does not count");
+        setup.cluster.instances = instances;
+        setup.observed.read_at_ms += 600_000;
+        assert_eq!(find_word(&setup.next(), OUTSIDE_REPLICA_CURRENT), None, "hibernated time does not count");
     }
 }

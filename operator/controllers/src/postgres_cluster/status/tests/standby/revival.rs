@@ -64,16 +64,16 @@ fn retired_volumes_get_no_primary_if_their_token_is_used_or_cannot_be_checked() 
 
 #[test]
 fn a_cluster_that_serves_again_warns_and_keeps_its_note_until_the_user_dismisses_that() {
-    let mut round = Round::new(MINIMAL, settled(at(1), "1", 1));
-    round.cluster = applied_again(None, "dismiss");
-    let status = round.next();
+    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
+    setup.cluster = applied_again(None, "dismiss");
+    let status = setup.next();
     assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), ("True", Some("RetirementUndone")));
     assert!(condition(&status, "SoleWriter").message.ends_with("pgherd.dev/retirement=dismiss-1-1000028"));
-    assert_eq!(decide_note(&round.cluster, &round.observed, &[]), NoteChange::Write(note(None)));
+    assert_eq!(decide_note(&setup.cluster, &setup.observed, &[]), NoteChange::Write(note(None)));
 
-    round.cluster = applied_again(None, "dismiss-1-1000028");
-    assert_eq!(round.next().attention, None);
-    assert_eq!(decide_note(&round.cluster, &round.observed, &[]), NoteChange::Remove);
+    setup.cluster = applied_again(None, "dismiss-1-1000028");
+    assert_eq!(setup.next().attention, None);
+    assert_eq!(decide_note(&setup.cluster, &setup.observed, &[]), NoteChange::Remove);
 }
 
 #[test]

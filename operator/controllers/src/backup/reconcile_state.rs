@@ -1,4 +1,4 @@
-//! What every step of a Backup's round has at hand: the object, and ways to report on it.
+//! What every step of a Backup's reconcile has at hand: the object, and ways to report on it.
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ pub(super) const WATCH_JOB: Duration = Duration::from_secs(15);
 /// The same before it says that it reads: most troubles come then.
 pub(super) const WATCH_START: Duration = Duration::from_secs(3);
 
-/// The Backup of this round, with what the API server always gives.
-pub(super) struct Round<'a> {
+/// The Backup of this reconcile, with what the API server always gives.
+pub(super) struct BackupReconcile<'a> {
     pub(super) context: &'a Context,
     pub(super) backup: &'a Backup,
     pub(super) namespace: String,
@@ -30,7 +30,7 @@ pub(super) struct Round<'a> {
     pub(super) now: Now,
 }
 
-impl Round<'_> {
+impl BackupReconcile<'_> {
     pub(super) fn build(&self, report: &Report<'_>) -> BackupStatus {
         let old = self.backup.status.clone().unwrap_or_default();
         build_status(&old, report, self.backup.metadata.generation, self.now.wall)

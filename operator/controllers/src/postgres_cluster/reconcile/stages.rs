@@ -1,4 +1,4 @@
-//! The stages of a round for a spec that can be worked with, from observing to the status that is to be written.
+//! The stages of a reconcile for a spec that can be worked with, from observing to the status that is to be written.
 
 use std::{pin::pin, time::Duration};
 
@@ -8,7 +8,7 @@ use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, names::keys};
 use pgherd_protocol::lease::StoredRegister;
 use tokio::time::timeout;
 
-use super::{ROUND, ReconcileError};
+use super::{RECONCILE_INTERVAL, ReconcileError};
 use crate::{
     clock::Now,
     context::Context,
@@ -43,19 +43,19 @@ use crate::{
 
 /// However urgent it is.
 const SOONEST: Duration = Duration::from_millis(50);
-/// A round waits less than this for the primary to stop. One that lasts longer is promoting the successor.
+/// A reconcile waits less than this for the primary to stop. One that lasts longer is promoting the successor.
 const HANDED_OVER: Duration = Duration::from_secs(4);
 
 pub(super) struct Outcome {
     pub(super) status: PostgresClusterStatus,
-    /// A failed step shows in the status before it ends the round.
+    /// A failed step shows in the status before it ends the reconcile.
     pub(super) executed: Result<(), ExecuteError>,
     pub(super) again_after: Duration,
-    /// If the next round can wait for a change instead.
+    /// If the next reconcile can wait for a change instead.
     pub(super) idle: Option<Idle>,
 }
 
-pub(super) struct Round<'a> {
+pub(super) struct ClusterReconcile<'a> {
     pub(super) context: &'a Context,
     pub(super) object: &'a PostgresCluster,
     /// The spec in force.
@@ -67,7 +67,7 @@ pub(super) struct Round<'a> {
     pub(super) now: Now,
 }
 
-impl Round<'_> {
+impl ClusterReconcile<'_> {
     pub(super) async fn run(
         &self,
         mut watched: Option<StoredRegister>,
@@ -81,7 +81,7 @@ impl Round<'_> {
             memory.poolers.fill_in(self.cluster, &mut observed.poolers);
             if let Some(message) = await_discarded_cluster(self.context, self.cluster, &observed) {
                 let status = build_waiting_status(self.object, Reason::VolumesGoing, &message, self.now);
-                return Ok(Outcome { status, executed: Ok(()), again_after: ROUND, idle: None });
+                return Ok(Outcome { status, executed: Ok(()), again_after: RECONCILE_INTERVAL, idle: None });
             }
             take_over_register(self.context, self.cluster, &mut observed, &mut memory.deletion)
                 .await
@@ -90,7 +90,7 @@ impl Round<'_> {
             let plan = decide(cluster, &observed, &mut memory.decide, self.now);
             // It reads again before it acts.
             if is_read || plan.is_idle() {
-                return Round { cluster, ..*self }.follow(plan, observed, memory).await;
+                return ClusterReconcile { cluster, ..*self }.follow(plan, observed, memory).await;
             }
         }
     }
@@ -109,7 +109,7 @@ impl Round<'_> {
         let is_left_alone = cluster.suspended && plan.action == Action::Nothing;
         let executed: Result<Option<Executed>, ExecuteError> =
             if is_left_alone { Ok(None) } else { self.execute(&plan, &observed, memory).await.map(Some) };
-        // Applying must not take back a selector that this round has set.
+        // Applying must not take back a selector that this reconcile has set.
         observed.pins = match &executed {
             Ok(Some(executed)) => executed.pins.clone(),
             _ => Pins::observe(&context.stores, &cluster.namespace, &cluster.name),
@@ -146,7 +146,7 @@ impl Round<'_> {
             now,
         };
         let again_ms = input.executed.map_or(plan.requeue_after_ms, |executed| executed.requeue_after_ms);
-        let again_after = Duration::from_millis(again_ms).clamp(SOONEST, ROUND);
+        let again_after = Duration::from_millis(again_ms).clamp(SOONEST, RECONCILE_INTERVAL);
         let mut status = build_status(input);
         if let Some(problem) = self.problem {
             // What is seen of the instances stays true; only the spec is not followed.
@@ -155,11 +155,11 @@ impl Round<'_> {
         // Alarms are for clusters that should serve.
         let sample = (cluster.instances > 0).then(|| build_sample(input, &status));
         context.metrics.clusters.set(&cluster.uid, sample);
-        let idle = Idle::of(&input, &status).filter(|_| again_after == ROUND);
+        let idle = Idle::of(&input, &status).filter(|_| again_after == RECONCILE_INTERVAL);
         Ok(Outcome { status, executed: executed.map(|_| ()), again_after, idle })
     }
 
-    /// A failover can hold the round for many seconds. The status shows it meanwhile, and the failover does not wait for that write.
+    /// A failover can hold the reconcile for many seconds. The status shows it meanwhile, and the failover does not wait for that write.
     async fn execute(
         &self,
         plan: &Plan,
@@ -169,7 +169,9 @@ impl Round<'_> {
         let mut work = pin!(execute(self.context, self.cluster, self.identity, observed, plan, &mut memory.decide));
         let is_planned = observed.register().is_some_and(|register| register.handover.is_some());
         let (time_limit, reason) = match &plan.action {
-            Action::Failover(_) => (ROUND, if is_planned { Reason::SwitchingOver } else { Reason::FailingOver }),
+            Action::Failover(_) => {
+                (RECONCILE_INTERVAL, if is_planned { Reason::SwitchingOver } else { Reason::FailingOver })
+            }
             Action::Planned(PlannedAction::HandOver(_)) => (HANDED_OVER, Reason::SwitchingOver),
             _ => return work.await,
         };
