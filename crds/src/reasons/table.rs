@@ -163,7 +163,7 @@ reasons! {
         "read what it lacks before you delete its volumes and its pod: `kubectl logs POD -c postgres`", "move-by-streaming.md#if-the-cluster-does-not-follow";
     TakeOverBlocked => NeedsYou, "something would break if the standby took over from its source",
         "correct what the message names, on the source or in the manifest: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#3-check-what-would-break";
-    ReadyToTakeOver => Fine, "the standby follows its source, and has found no obstacle to its promotion", "", "move-by-streaming.md#4-take-over";
+    ReadyToTakeOver => Fine, "the standby follows its source, and has found no blocker to its promotion", "", "move-by-streaming.md#4-take-over";
     ClientsLockedOut => Notice, "the promotion would lock clients of the source out, by a password or by TLS. That does not block it",
         "correct the password's Secret, or set `spec.tls.mode: Optional`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#3-check-what-would-break";
     OutsideReplicaStalled => NeedsYou, "the replica outside the cluster is connected, but has replayed nothing for a minute",
@@ -234,7 +234,7 @@ reasons! {
         "create the slot again, and let its consumer copy the tables again: `kubectl pgherd psql CLUSTER`", "postgresql.md#if-a-slot-is-lost";
     UnloggedTablesEmptied => Notice, "a change of the primary has emptied unlogged tables, because PostgreSQL does not replicate them",
         "fill them again, and run ALTER TABLE ... SET LOGGED on those that must keep their rows: `kubectl pgherd psql CLUSTER`", "operate.md#switchover";
-    ReturnPending => Notice, "the primary is not on a preferred node, and returns when the obstacle in the message is gone",
+    ReturnPending => Notice, "the primary is not on a preferred node, and returns when the blocker in the message is gone",
         "wait, or move it now: `kubectl pgherd switchover CLUSTER POD`", "placement.md#prefer-a-place-for-the-primary";
     PrimaryLeftElsewhere => Notice, "the primary is not on a preferred node, and does not return by itself",
         "move it back when you want to: `kubectl pgherd switchover CLUSTER POD`", "placement.md#prefer-a-place-for-the-primary";
@@ -329,7 +329,7 @@ reasons! {
         "this change is waiting for another one to finish", "see which change is running: `kubectl get pgc CLUSTER -o jsonpath='{.status.changes}'`",
         "operate.md#several-changes-at-once";
     RestoreRefused | UpgradeRefused | MigrationRefused => NeedsYou, "the change was refused and has not begun",
-        "remove the obstacle that the message names, or revert the change: `kubectl edit pgc CLUSTER`";
+        "remove the blocker that the message names, or revert the change: `kubectl edit pgc CLUSTER`";
     RollbackRefused => NeedsYou, "`version` was set back after a major upgrade, but the cluster keeps the new version and its data",
         "raise `version` again: `kubectl edit pgc CLUSTER`"
         or "roll back with the command in the message" losing "everything that was written since the upgrade",
@@ -364,7 +364,7 @@ reasons! {
     Md5Passwords => NeedsYou, "a role can't log in because its password is stored as MD5",
         r"set the password again with `\password NAME` in psql, or allow `md5` in `spec.postgresql.pgHba`";
     RoleRefused | RoleSecretMissing | RoleConflict | DropBlocked => NeedsYou, "a role differs from its declaration",
-        "remove the obstacle or the duplicate that the message names: `kubectl describe pgc,pgr`";
+        "remove the blocker or the duplicate that the message names: `kubectl describe pgc,pgr`";
     RightsRemain => NeedsYou, "a role has special rights, although the manifest no longer declares the role or these rights",
         "declare the role as it should be, or run the statements of the message: `kubectl pgherd psql CLUSTER`", "databases.md#take-a-right-away";
     NamespaceRefused => NeedsYou, "a PostgresRole names a cluster that does not admit its namespace",

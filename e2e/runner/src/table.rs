@@ -95,7 +95,7 @@ const MAIN_MODULES: &str = "binary(=verification) & test(/^(restore|prune|dumps)
         test(/^(backups|bounded|by_hand|commands|early_ends|encrypted_wal|failures|hostile|interrupted)::/)
         | test(/^(objects|realistic|recoveries|retention|slots|stores|wal_archive|wire)::/))
     | binary(=agent) & (
-        test(/^(access|admission|divergence|failsafe|fencing|in_place|last_copy|obstacles)::/)
+        test(/^(access|admission|divergence|failsafe|fencing|in_place|last_copy|blockers)::/)
         | test(/^(old_data|pair|restores|serving|settings|switchover|timelines)::/)
         | test(/^standby::streaming::/))";
 

@@ -17,7 +17,7 @@ use crate::condition::Status;
 
 const GRACE_PERIOD: SignedDuration = SignedDuration::from_mins(1);
 
-/// Obstacles that another object of the same commit can remove. A role can be refused for lack of a Secret, a group or a database.
+/// Blockers that another object of the same commit can remove. A role can be refused for lack of a Secret, a group or a database.
 const MAY_PASS: [Reason; 6] = [
     Reason::ClusterNotFound,
     Reason::ClusterMissing,
@@ -27,12 +27,12 @@ const MAY_PASS: [Reason; 6] = [
     Reason::RoleConflict,
 ];
 
-/// Whether the obstacle stalls an object with these published conditions. If not, the caller must publish `Reconciling`, because the grace
+/// Whether the blocker stalls an object with these published conditions. If not, the caller must publish `Reconciling`, because the grace
 /// period is counted from that condition.
-pub(super) fn is_stalled_by(obstacle: Reason, published: &[Condition], now: Timestamp) -> bool {
+pub(super) fn is_stalled_by(blocker: Reason, published: &[Condition], now: Timestamp) -> bool {
     let find_true =
         |type_| published.iter().find(|condition| condition.type_ == type_ && condition.status == Status::True);
     let since = find_true(RECONCILING).and_then(|condition| condition.last_transition_time.parse().ok());
     let has_lasted = since.is_some_and(|since| has_passed(GRACE_PERIOD, since, now));
-    !MAY_PASS.contains(&obstacle) || has_lasted || find_true(STALLED).is_some()
+    !MAY_PASS.contains(&blocker) || has_lasted || find_true(STALLED).is_some()
 }

@@ -8,7 +8,7 @@ pub(crate) const DONE: i32 = 0;
 pub(crate) const NEEDS_YOU: i32 = 3;
 /// A cluster takes no writes, or its commits wait.
 pub(crate) const NO_WRITES: i32 = 4;
-/// A change was refused, or a dry run has found an obstacle.
+/// A change was refused, or a dry run has found a blocker.
 pub(crate) const REFUSED: i32 = 5;
 /// An undo has left damage.
 pub(crate) const PARTLY_UNDONE: i32 = 7;

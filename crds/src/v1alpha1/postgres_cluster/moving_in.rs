@@ -44,7 +44,7 @@ impl ClientLockout {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct WayBackStatus {
-    /// No obstacle was found. pgherd can't check whether the source reaches the cluster.
+    /// No blocker was found. pgherd can't check whether the source reaches the cluster.
     pub ready: bool,
     /// What is missing, one sentence each. None of it blocks the promotion.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -169,10 +169,10 @@ async fn await_start(world: &World, name: &str, uid: &str, ordinal: u32) -> bool
     while !is_ending(world, name, uid) && !world.is_stopping() {
         let pod = world.api.get("pods", "web", name).unwrap();
         if !world.api.trouble().down {
-            let obstacle = schedule(world, &pod, ordinal).or_else(|| pull(&pod));
-            let patch = json!({"status": obstacle.clone().unwrap_or_else(|| json!({"phase": "Pending"}))});
+            let blocker = schedule(world, &pod, ordinal).or_else(|| pull(&pod));
+            let patch = json!({"status": blocker.clone().unwrap_or_else(|| json!({"phase": "Pending"}))});
             world.api.edit(|objects| objects.patch(key("pods", name), patch, false, true, ""));
-            if obstacle.is_none() {
+            if blocker.is_none() {
                 return claims_of(&pod).len() > 1;
             }
         }

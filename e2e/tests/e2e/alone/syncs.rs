@@ -28,7 +28,7 @@ async fn take_over_under_flux(both: Move) -> Result<()> {
     let flux = Flux::manage(namespace, "pgc/c").await?;
     kubectl(namespace, &["create", "role", "reader", "--verb=get", "--resource=postgresclusters"]).await?;
     kubectl(namespace, &["create", "rolebinding", "reader", "--role=reader", "--user=reader"]).await?;
-    for words in ["Obstacle: Flux manages c", "Obstacle: You may not patch"] {
+    for words in ["Blocker: Flux manages c", "Blocker: You may not patch"] {
         claim_end(&call("--dry-run --as reader").await?, 0, words)?;
         claim_end(&call("--dry-run --as reader --strict").await?, 5, words)?;
     }

@@ -190,7 +190,7 @@ async fn a_database_comes_from_a_server_without_a_superuser() -> Result<()> {
         kubectl(namespace, &["create", "secret", "generic", "web", "--from-literal=password=web-secret"]).await?;
         let databases = json!([{"name": "shop", "access": "Connect"}]);
         new.patch(json!({"spec": {"roles": [{"name": "web", "passwordSecretRef": {"name": "web"}, "databases": databases}]}})).await?;
-        wait_obstacles(&new, 0).await?;
+        wait_blockers(&new, 0).await?;
         plugin.expect("move-writes new --yes", 0, "the writes moved here").await?;
         wait_backup_after_move(&new).await?;
         plugin.expect("move-writes new --back --yes", 5, "the writes can't go back").await?;
@@ -204,7 +204,7 @@ async fn a_database_comes_from_a_server_without_a_superuser() -> Result<()> {
 
 /// The role `web` is in use, and lacks its password.
 async fn check_refusals(plugin: &Plugin, new: &Cluster) -> Result<()> {
-    wait_obstacles(new, 1).await?;
+    wait_blockers(new, 1).await?;
     plugin.expect("status new", 0, "The writes can't move yet.").await?;
     plugin.expect("move-writes new --dry-run", 5, "lack their passwords here").await?;
     plugin.expect("move-writes new --yes", 5, "The request was taken back").await?;
@@ -221,10 +221,10 @@ async fn check_refusals(plugin: &Plugin, new: &Cluster) -> Result<()> {
     plugin.expect("move-writes new --back --yes", 0, "the phase is Following").await
 }
 
-async fn wait_obstacles(cluster: &Cluster, count: usize) -> Result<()> {
-    until(&format!("{count} obstacles"), TIMEOUT, async || {
-        let obstacles = cluster.status().await?.migration.unwrap_or_default().obstacles;
-        Ok(Polled::done_if(obstacles.len() == count, || format!("{obstacles:?}")))
+async fn wait_blockers(cluster: &Cluster, count: usize) -> Result<()> {
+    until(&format!("{count} blockers"), TIMEOUT, async || {
+        let blockers = cluster.status().await?.migration.unwrap_or_default().obstacles;
+        Ok(Polled::done_if(blockers.len() == count, || format!("{blockers:?}")))
     })
     .await
 }

@@ -32,7 +32,7 @@ async fn check(namespace: &str, arguments: &[&str], manifest: &str) -> Result<(O
     Ok((output.status.code(), findings.cloned().collect()))
 }
 
-fn has_obstacle(findings: &[Value], rule: &str, fix: &str) -> bool {
+fn has_blocker(findings: &[Value], rule: &str, fix: &str) -> bool {
     let has = |text: &Value, words: &str| text.as_str().is_some_and(|text| text.contains(words));
     findings.iter().any(|it| it["level"] == "obstacle" && has(&it["message"], rule) && has(&it["fix"], fix))
 }
@@ -59,7 +59,7 @@ async fn check_names_each_rule_that_a_manifest_breaks_and_creates_nothing() -> R
             // The API server needs a moment to notice new rules and a namespace's new label.
             until(&format!("check to name {rule}"), TIMEOUT, async || {
                 let (code, findings) = check(namespace, &["-f", "-"], &good.replace(right, wrong)).await?;
-                let is_named = code == Some(3) && has_obstacle(&findings, rule, fix);
+                let is_named = code == Some(3) && has_blocker(&findings, rule, fix);
                 Ok(if is_named { Polled::Done(()) } else { Polled::NotYet(format!("{code:?} {findings:?}")) })
             })
             .await?;

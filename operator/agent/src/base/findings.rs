@@ -15,7 +15,7 @@ pub(crate) fn tell(found: &mut Vec<String>, what: &str, names: &[String]) {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Severity {
     /// The move waits until the user has removed or accepted it.
-    Obstacle,
+    Blocker,
     /// The user should know it.
     Remark,
 }
@@ -51,9 +51,9 @@ impl Findings {
         self.0.iter().filter(|it| it.severity == severity).map(|it| it.sentence.clone()).collect()
     }
 
-    /// All obstacles in one text. None if nothing blocks the move.
-    pub(crate) fn describe_obstacles(&self) -> Option<String> {
-        Some(self.list(Severity::Obstacle).join(". ")).filter(|text| !text.is_empty())
+    /// All blockers in one text. None if nothing blocks the move.
+    pub(crate) fn describe_blockers(&self) -> Option<String> {
+        Some(self.list(Severity::Blocker).join(". ")).filter(|text| !text.is_empty())
     }
 
     pub(crate) fn into_sentences(self) -> Vec<String> {

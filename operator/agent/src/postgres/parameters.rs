@@ -137,7 +137,7 @@ async fn find_reason(candidate: Candidate<'_>) -> Result<Option<String>, CheckEr
     if !output.status.success() {
         return Ok(Some(parse_reason(&String::from_utf8_lossy(&output.stderr))));
     }
-    Ok(candidate.find_obstacle().await?)
+    Ok(candidate.find_blocker().await?)
 }
 
 /// The reason, its detail and its hint, without the places that they are followed by.

@@ -66,7 +66,7 @@ pub(crate) struct RehearsalMemory {
 /// What copying the data that is not replicated has shown.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rehearsal {
-    pub(crate) obstacles: Vec<String>,
+    pub(crate) blockers: Vec<String>,
     pub(crate) pause: Duration,
     /// How long each part has taken, with its name for people.
     pub(crate) parts: Vec<(Duration, String)>,

@@ -40,7 +40,7 @@ struct Waiting(Option<(Lsn, Duration)>);
 impl Waiting {
     /// Ok when the replay has ended, else what is waited for. `now` only has to grow.
     fn judge(&mut self, sample: &Sample, now: Duration) -> Result<(), &'static str> {
-        let obstacle = match sample {
+        let blocker = match sample {
             sample if !sample.in_recovery => Some("it is not in recovery"),
             sample if sample.receiver.is_some() => Some("the WAL receiver still runs"),
             sample if !sample.replay_waits && sample.replayed < sample.received => {
@@ -50,9 +50,9 @@ impl Waiting {
             sample if !sample.between_tries => Some("a WAL receiver may still be connecting"),
             _ => None,
         };
-        if let Some(obstacle) = obstacle {
+        if let Some(blocker) = blocker {
             self.0 = None;
-            return Err(obstacle);
+            return Err(blocker);
         }
         let since = match self.0 {
             Some((position, since)) if position == sample.replayed => since,
@@ -136,7 +136,7 @@ pub async fn await_replay_of(agent: &Agent, placed: Lsn, deadline: Instant) -> R
                         .judge(&Sample { received: sample.received.max(placed), ..sample.clone() }, started.elapsed())
                     {
                         Ok(()) => return Ok(sample),
-                        Err(obstacle) => waiting_for = obstacle,
+                        Err(blocker) => waiting_for = blocker,
                     }
                 }
                 Err(_) => session = None,

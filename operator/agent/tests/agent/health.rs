@@ -45,7 +45,7 @@ async fn ask_pid(session: &pgherd_agent::postgres::sql::Session) -> i32 {
 }
 
 fn is_current(status: &InstanceStatus) -> bool {
-    status.health.lag.is_some_and(|lag| lag.ms == 0 && !lag.is_withdrawn) && status.health.replay_obstacle.is_none()
+    status.health.lag.is_some_and(|lag| lag.ms == 0 && !lag.is_withdrawn) && status.health.replay_blocker.is_none()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -65,10 +65,10 @@ async fn a_replica_whose_replay_is_blocked_names_the_cause_and_takes_no_clients(
     let pid = ask_pid(&report).await;
     report.execute("BEGIN; SELECT count(*) FROM public.big").await.unwrap();
     writer.execute("ALTER TABLE public.big ADD x int").await.unwrap();
-    let health = wait_for(&replica, "blocked", |status| status.health.replay_obstacle.is_some()).await.health;
-    let (lag, obstacle) = (health.lag.unwrap(), health.replay_obstacle.unwrap());
-    assert_eq!(obstacle.blocking_pid, Some(pid), "{obstacle:?}");
-    assert!(obstacle.cause.starts_with(&format!("it waits for a lock that process {pid} (user \"postgres\"")));
+    let health = wait_for(&replica, "blocked", |status| status.health.replay_blocker.is_some()).await.health;
+    let (lag, blocker) = (health.lag.unwrap(), health.replay_blocker.unwrap());
+    assert_eq!(blocker.blocking_pid, Some(pid), "{blocker:?}");
+    assert!(blocker.cause.starts_with(&format!("it waits for a lock that process {pid} (user \"postgres\"")));
     assert!(lag.is_behind && lag.is_withdrawn && !is_ready(&replica).await, "{lag:?}");
     assert_eq!(primary.agent.board.status().health.lag, None);
 
@@ -78,9 +78,9 @@ async fn a_replica_whose_replay_is_blocked_names_the_cause_and_takes_no_clients(
 
     report.execute("SELECT pg_wal_replay_pause()").await.unwrap();
     writer.execute("INSERT INTO public.big VALUES (1); INSERT INTO public.big VALUES (2)").await.unwrap();
-    let health = wait_for(&replica, "paused", |status| status.health.replay_obstacle.is_some()).await.health;
+    let health = wait_for(&replica, "paused", |status| status.health.replay_blocker.is_some()).await.health;
     assert!(
-        health.replay_obstacle.is_some_and(|it| it.cause.contains("pg_wal_replay_resume") && it.blocking_pid.is_none())
+        health.replay_blocker.is_some_and(|it| it.cause.contains("pg_wal_replay_resume") && it.blocking_pid.is_none())
     );
     replica.terminate().await;
     primary.terminate().await;
@@ -126,13 +126,13 @@ async fn an_error_that_repeats_for_a_minute_is_reported_while_the_primary_serves
     let cluster = build_cluster(1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     // The agent writes this file whenever it differs, and a file can't replace a folder.
-    let obstacle = primary.agent.layout.pgdata.join("pg_ident.conf");
-    std::fs::remove_file(&obstacle).unwrap();
-    std::fs::create_dir(&obstacle).unwrap();
+    let blocker = primary.agent.layout.pgdata.join("pg_ident.conf");
+    std::fs::remove_file(&blocker).unwrap();
+    std::fs::create_dir(&blocker).unwrap();
     let status = wait_for(&primary, "failing", |status| status.health.repeated_error.is_some()).await;
     assert!(status.health.repeated_error.unwrap().contains("pg_ident.conf"));
     assert!(status.phase == Phase::Primary && is_ready(&primary).await);
-    std::fs::remove_dir(&obstacle).unwrap();
+    std::fs::remove_dir(&blocker).unwrap();
     primary.config.send_modify(|_| {});
     wait_for(&primary, "well again", |status| status.health.repeated_error.is_none()).await;
     primary.terminate().await;

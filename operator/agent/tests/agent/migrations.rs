@@ -1,12 +1,12 @@
 //! Databases move from one real server to another and back, and a move that was cut off is brought to its end by the next call.
 
+mod blockers;
 mod carried;
 mod comparison;
 mod hard;
 mod hosted;
 mod live;
 mod login;
-mod obstacles;
 mod proof;
 mod refusals;
 mod restored;

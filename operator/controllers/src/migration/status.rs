@@ -74,8 +74,8 @@ fn find_move(before: &MigrationPhase, after: &MigrationPhase) -> Option<WritesGo
 }
 
 fn set_outlook(status: &mut MigrationStatus, outlook: MigrationOutlook) {
-    let MigrationOutlook { obstacles, error, lag_bytes, tables, extra_pause_seconds, has_way_back } = outlook;
-    (status.obstacles, status.error, status.lag_bytes) = (obstacles, error, lag_bytes);
+    let MigrationOutlook { blockers, error, lag_bytes, tables, extra_pause_seconds, has_way_back } = outlook;
+    (status.obstacles, status.error, status.lag_bytes) = (blockers, error, lag_bytes);
     (status.extra_pause_seconds, status.has_way_back) = (extra_pause_seconds, has_way_back);
     status.tables = tables.map(|it| MigrationTables { total: it.total, copied: it.copied, compared: it.compared });
 }

@@ -20,7 +20,7 @@ pub mod voters;
 use pgherd_core::{
     agent_api::{Phase, SealReport, WorkKind},
     cluster::{
-        election::{ElectionRules, Obstacle},
+        election::{ElectionBlocker, ElectionRules},
         failover::{FailoverInput, Step, decide_step},
         force::parse_force,
         mode::Mode,
@@ -116,8 +116,8 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
         Step::Nothing | Step::Wait { .. } if promotion_failed(&view, memory, now) => {
             begin_election(&lease.register, PROMOTION_MS)
         }
-        Step::Stranded { obstacle, .. }
-            if obstacle != Obstacle::NobodyAnswers && is_forced(cluster, &lease.register) =>
+        Step::Stranded { blocker, .. }
+            if blocker != ElectionBlocker::NobodyAnswers && is_forced(cluster, &lease.register) =>
         {
             begin_election(&lease.register, observation.lease_unchanged_ms())
         }
@@ -190,8 +190,8 @@ fn plan_step(input: &PlanInput<'_>, step: Step, plan: &mut Plan) {
             let register = Box::new(voters::fit_to_followers(input.cluster, observed, register));
             plan.action = Action::Change { register, kind: ChangeKind::Regrant };
         }
-        Step::Stranded { missing, obstacle, why, recheck_after_ms } => {
-            plan.blocked = Some(Blocked::new(obstacle, missing, why.clone(), Vec::new()));
+        Step::Stranded { missing, blocker, why, recheck_after_ms } => {
+            plan.blocked = Some(Blocked::new(blocker, missing, why.clone(), Vec::new()));
             plan_wait(observed, why, recheck_after_ms, plan);
             settle::decide_settle(input, plan);
         }

@@ -303,11 +303,11 @@ impl Execution<'_> {
                     });
                     return self.claim(&seen, winner, memory).await;
                 }
-                Step::Blocked { obstacle, missing, why, candidates } => {
+                Step::Blocked { blocker, missing, why, candidates } => {
                     if let Some(winner) = self.grant_force(&seen, &sealed, &candidates).await {
                         return self.claim(&seen, winner, memory).await;
                     }
-                    self.done.blocked = Some(Blocked::new(obstacle, missing, why, candidates));
+                    self.done.blocked = Some(Blocked::new(blocker, missing, why, candidates));
                     self.done.requeue_after_ms = POLL_MS;
                     return Ok(());
                 }

@@ -163,7 +163,7 @@ async fn finalize(
         && may_drop(context, &cluster, role, name).await?
     {
         let request = RolesRequest { dropped: vec![name.clone()], ..RolesRequest::default() };
-        let obstacle = match keep_roles(context, &cluster, Asker::Role(role), Vec::new(), request).await? {
+        let blocker = match keep_roles(context, &cluster, Asker::Role(role), Vec::new(), request).await? {
             Verdict::Done(problems) => problems
                 .into_iter()
                 .find(|problem| !problem.is_warning())
@@ -172,7 +172,7 @@ async fn finalize(
                 Some(RoleState::Waiting(Reason::Pending, why))
             }
         };
-        if let Some(state) = obstacle {
+        if let Some(state) = blocker {
             publish_status(context, role, declared, &state).await?;
             return Ok(Action::requeue(LOOK_AGAIN));
         }

@@ -53,7 +53,7 @@ pub(super) async fn ask(
 }
 
 /// The roles whose passwords the promotion sets, by their names. The generated passwords of `spec.roles` are left out, because they are
-/// an obstacle. So are tenants, which can't take a role that exists.
+/// a blocker. So are tenants, which can't take a role that exists.
 pub(crate) fn list_declared(context: &Context, cluster: &PostgresCluster) -> BTreeMap<String, Declared> {
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let of_spec = cluster.spec.roles.iter().flatten().map(|role| declare_cluster_role(&name, role));

@@ -17,8 +17,8 @@ pub struct Health {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lag: Option<ReplicaLag>,
     /// On a replica whose replay has stood still for some seconds: what the replay waits for.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub replay_obstacle: Option<ReplayObstacle>,
+    #[serde(rename = "replayObstacle", skip_serializing_if = "Option::is_none")]
+    pub replay_blocker: Option<ReplayBlocker>,
     /// On a replica: why PostgreSQL admits no session, although its data is consistent and it replays WAL.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lockout: Option<Lockout>,
@@ -223,7 +223,7 @@ impl ReplicaLag {
 /// What the replay of a replica waits for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct ReplayObstacle {
+pub struct ReplayBlocker {
     /// A sentence for people. It never contains the text of a query.
     pub cause: String,
     /// The client's process that the replay waits for, if there is one.

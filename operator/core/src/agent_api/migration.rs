@@ -126,7 +126,8 @@ pub struct MigrationReport {
 #[serde(rename_all = "camelCase", default)]
 #[expect(missing_docs, reason = "the fields are those of the status")]
 pub struct MigrationOutlook {
-    pub obstacles: Vec<String>,
+    #[serde(rename = "obstacles")]
+    pub blockers: Vec<String>,
     pub error: Option<String>,
     pub lag_bytes: Option<i64>,
     pub tables: Option<MigrationTables>,

@@ -44,7 +44,7 @@ pub use data_source::DataSource;
 pub use digest::HEARTBEAT;
 pub use empty_start::{EmptyStartRefusal, FoundBackups};
 pub use health::{
-    Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayObstacle, Replayed, ReplicaLag, VolumeFault, Wraparound,
+    Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayBlocker, Replayed, ReplicaLag, VolumeFault, Wraparound,
 };
 pub use indexes::{IndexRepair, IndexReport};
 pub use initdb::InitdbOptions;

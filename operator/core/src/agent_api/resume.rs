@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::EmptyStartRefusal;
-use crate::backup::resume::Obstacle;
+use crate::backup::resume::ResumeBlocker;
 
 /// A living cluster looks for knocks this often, in milliseconds. Newcomers of later versions rely on it, so it must never grow.
 pub const KNOCK_INTERVAL_MS: u64 = 30_000;
@@ -54,8 +54,8 @@ pub struct ResumeStatus {
     /// Its configuration has the field.
     pub is_configured: bool,
     /// On the first holder: why it neither restores nor starts empty.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub obstacle: Option<Obstacle>,
+    #[serde(rename = "obstacle", skip_serializing_if = "Option::is_none")]
+    pub blocker: Option<ResumeBlocker>,
     /// On the first holder of a cluster without the field: why it does not start empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<EmptyStartRefusal>,

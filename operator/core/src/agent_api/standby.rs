@@ -92,8 +92,8 @@ pub struct FollowerStatus {
 #[serde(rename_all = "camelCase")]
 pub struct StreamReport {
     /// Why it follows the archive. None while it streams.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub obstacle: Option<String>,
+    #[serde(rename = "obstacle", default, skip_serializing_if = "Option::is_none")]
+    pub blocker: Option<String>,
     /// A promotion would lose the commits of at most so many whole seconds.
     pub seconds_at_risk: u32,
 }
@@ -103,7 +103,8 @@ pub struct StreamReport {
 #[serde(rename_all = "camelCase", default)]
 pub struct Readiness {
     /// These block a planned promotion.
-    pub obstacles: Vec<String>,
+    #[serde(rename = "obstacles")]
+    pub blockers: Vec<String>,
     /// These don't.
     pub differences: Vec<String>,
     /// None while that is not known.

@@ -63,7 +63,7 @@ pub enum Start {
 
 /// Why a newcomer does not begin.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum Obstacle {
+pub enum ResumeBlocker {
     /// The store has failed with this error.
     #[error("it is not known whether the object store holds a database: {0}")]
     StoreFails(String),
@@ -123,22 +123,22 @@ pub enum Doubt {
 
 impl Doubt {
     /// The restore goes on only if the user has said so.
-    pub fn settle(self, config: &ResumeConfig) -> Result<(), Obstacle> {
-        if config.restores_anyway { Ok(()) } else { Err(Obstacle::Doubt(self)) }
+    pub fn settle(self, config: &ResumeConfig) -> Result<(), ResumeBlocker> {
+        if config.restores_anyway { Ok(()) } else { Err(ResumeBlocker::Doubt(self)) }
     }
 }
 
 /// Decides which database the newcomer gets.
-pub fn decide_start(config: &ResumeConfig, found: &Findings) -> Result<Start, Obstacle> {
+pub fn decide_start(config: &ResumeConfig, found: &Findings) -> Result<Start, ResumeBlocker> {
     // A refusal is final. Otherwise a second cluster that was created by mistake would take over during the first one's next outage.
     if found.is_refused && !found.is_owner {
-        return Err(Obstacle::InUse);
+        return Err(ResumeBlocker::InUse);
     }
     let current = match &found.current {
-        None if !found.systems.is_empty() => return Err(Obstacle::NoRecord),
+        None if !found.systems.is_empty() => return Err(ResumeBlocker::NoRecord),
         None if config.may_start_empty => return Ok(Start::Empty),
-        None => return Err(Obstacle::NothingFound),
-        Some(_) if config.is_migrating => return Err(Obstacle::Migration),
+        None => return Err(ResumeBlocker::NothingFound),
+        Some(_) if config.is_migrating => return Err(ResumeBlocker::Migration),
         Some(current) => current,
     };
     if current.resting {
@@ -151,9 +151,9 @@ pub fn decide_start(config: &ResumeConfig, found: &Findings) -> Result<Start, Ob
 }
 
 /// Refuses an archive whose backups all lie on an abandoned history. A recovery would silently return that history.
-pub fn validate_history(archive: &ArchiveOutline) -> Result<(), Obstacle> {
+pub fn validate_history(archive: &ArchiveOutline) -> Result<(), ResumeBlocker> {
     if archive.history.timeline < archive.newest_timeline {
-        return Err(Obstacle::Unrestorable(format!(
+        return Err(ResumeBlocker::Unrestorable(format!(
             "no backup leads to its newest timeline, {}",
             archive.newest_timeline.0
         )));
@@ -191,21 +191,21 @@ mod tests {
         for (config, found, expected) in [
             (&usual, found(&[], None), Ok(Start::Empty)),
             (&migrating, found(&[], None), Ok(Start::Empty)),
-            (&always, found(&[], None), Err(Obstacle::NothingFound)),
-            (&usual, found(&["7"], None), Err(Obstacle::NoRecord)),
+            (&always, found(&[], None), Err(ResumeBlocker::NothingFound)),
+            (&usual, found(&["7"], None), Err(ResumeBlocker::NoRecord)),
             (&usual, recorded.clone(), restore.clone()),
             (&always, recorded.clone(), restore.clone()),
             // The restore then fails. A database whose folder has vanished is no reason to start empty.
             (&usual, found(&[], Some(current())), restore.clone()),
-            (&migrating, recorded.clone(), Err(Obstacle::Migration)),
-            (&usual, Findings { is_refused: true, ..recorded.clone() }, Err(Obstacle::InUse)),
+            (&migrating, recorded.clone(), Err(ResumeBlocker::Migration)),
+            (&usual, Findings { is_refused: true, ..recorded.clone() }, Err(ResumeBlocker::InUse)),
             (&usual, Findings { is_refused: true, is_owner: true, ..recorded.clone() }, restore.clone()),
-            (&usual, found(&["7"], Some(resting)), Err(Obstacle::Doubt(Doubt::Resting))),
-            (&usual, found(&["7", "9"], Some(current())), Err(Obstacle::Doubt(Doubt::OtherDatabase("9".into())))),
+            (&usual, found(&["7"], Some(resting)), Err(ResumeBlocker::Doubt(Doubt::Resting))),
+            (&usual, found(&["7", "9"], Some(current())), Err(ResumeBlocker::Doubt(Doubt::OtherDatabase("9".into())))),
         ] {
             assert_eq!(decide_start(config, &found), expected, "{found:?}");
             let overruled = match expected {
-                Err(Obstacle::Doubt(_)) => Ok(Start::Restore(found.current.clone().unwrap())),
+                Err(ResumeBlocker::Doubt(_)) => Ok(Start::Restore(found.current.clone().unwrap())),
                 other => other,
             };
             assert_eq!(decide_start(&ResumeConfig { restores_anyway: true, ..config.clone() }, &found), overruled);

@@ -49,7 +49,7 @@ pub struct ElectionRules {
 
 /// Why nobody is promoted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum ElectionBlocker {
     /// No other member answers.
     NobodyAnswers,
     /// Those that answer can't prove that they have every acknowledged commit, or are further behind than the user allows.
@@ -78,7 +78,7 @@ pub enum Election {
     /// Nobody may be promoted now.
     Blocked {
         /// The cause.
-        obstacle: Obstacle,
+        blocker: ElectionBlocker,
         /// Registered voters that did not seal.
         missing: Vec<Voter>,
         /// One sentence: what is missing, and what would help.
@@ -110,22 +110,22 @@ pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) 
         _ => ballot.with_quorum(),
     };
     let best = best.map(|best| ballot.replace_if_stale(best));
-    let (obstacle, why) = match best.map(|best| (best, ballot.witnesses.find_shortfall(best))) {
+    let (blocker, why) = match best.map(|best| (best, ballot.witnesses.find_shortfall(best))) {
         Ok((winner, None)) => {
             let (candidates, possible_loss_bytes) =
                 (ballot.verdicts(Some(winner)), ballot.estimate_loss(winner, rules.last));
             return Election::Winner { winner: winner.clone(), candidates, possible_loss_bytes };
         }
-        Ok((best, Some(shortfall))) => (Obstacle::OldData, ballot.explain_old_data(best, &shortfall, rules)),
+        Ok((best, Some(shortfall))) => (ElectionBlocker::OldData, ballot.explain_old_data(best, &shortfall, rules)),
         Err(why) => match (ballot.why_restore_blocks(), ballot.excluded.first()) {
-            (Some(why), _) => (Obstacle::RestoreWouldBeUndone, why),
+            (Some(why), _) => (ElectionBlocker::RestoreWouldBeUndone, why),
             (None, Some((report, shortfall))) => {
-                (Obstacle::OldData, explain_old_data(&report.pod, shortfall, rules.lacks_store))
+                (ElectionBlocker::OldData, explain_old_data(&report.pod, shortfall, rules.lacks_store))
             }
-            (None, None) => (Obstacle::QuorumMissing, why),
+            (None, None) => (ElectionBlocker::QuorumMissing, why),
         },
     };
-    Election::Blocked { obstacle, missing: ballot.missing(), why, candidates: ballot.verdicts(None) }
+    Election::Blocked { blocker, missing: ballot.missing(), why, candidates: ballot.verdicts(None) }
 }
 
 /// The reports of one election.

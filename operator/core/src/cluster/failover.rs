@@ -10,7 +10,7 @@ use super::{
 use crate::{
     agent_api::{InstanceStatus, SealReport, Timings},
     cluster::{
-        election::{Election, ElectionRules, Obstacle, elect, pod_order},
+        election::{Election, ElectionBlocker, ElectionRules, elect, pod_order},
         mark::Mark,
         promotions::promote,
         register::{CandidateVerdict, MemberId, Promotion, Term, Voter},
@@ -54,7 +54,7 @@ pub enum Step {
         /// Registered voters that don't answer.
         missing: Vec<Voter>,
         /// The cause. Unless nobody answers, somebody may force a promotion.
-        obstacle: Obstacle,
+        blocker: ElectionBlocker,
         /// One sentence.
         why: String,
         /// As for [`Step::Wait`].
@@ -98,7 +98,7 @@ pub enum Step {
     /// Nobody may be promoted: condition `FailoverBlocked`. Seal again after a while.
     Blocked {
         /// The cause.
-        obstacle: Obstacle,
+        blocker: ElectionBlocker,
         /// Registered voters that did not seal.
         missing: Vec<Voter>,
         /// One sentence.
@@ -134,8 +134,8 @@ pub fn decide_step(input: &FailoverInput<'_>) -> Step {
         Suspicion::RestartHolder { pod, pod_uid, reason } => Step::Regrant { pod, pod_uid, reason },
         // Whoever serves is not worth a word before it is suspected: a renewal may just be late.
         _ if input.view.admitting_primary().is_some() => Step::Nothing,
-        Suspicion::Stranded { why, missing, obstacle, recheck_after_ms } => {
-            Step::Stranded { missing, obstacle, why, recheck_after_ms }
+        Suspicion::Stranded { why, missing, blocker, recheck_after_ms } => {
+            Step::Stranded { missing, blocker, why, recheck_after_ms }
         }
         Suspicion::Watching { why, recheck_after_ms } => Step::Wait { why, recheck_after_ms },
         Suspicion::None => Step::Nothing,
@@ -147,8 +147,8 @@ pub fn decide_step(input: &FailoverInput<'_>) -> Step {
 fn explain_replays(view: &ClusterView<'_>, missing: &[Voter]) -> String {
     let is_replaying = |status: &&InstanceStatus| status.postgres_up && status.replayed_lsn < status.received_lsn;
     let explain = |status: &InstanceStatus| {
-        let obstacle = status.health.replay_obstacle.as_ref();
-        let cause = obstacle.map(|it| format!(" (it stands still: {})", it.cause.trim_end_matches('.')));
+        let blocker = status.health.replay_blocker.as_ref();
+        let cause = blocker.map(|it| format!(" (it stands still: {})", it.cause.trim_end_matches('.')));
         format!(
             "the failover waits for the replay of {}{}, because a voter answers only when it has replayed all of its WAL; ",
             status.pod,
@@ -181,25 +181,25 @@ fn decide_sealed(input: &FailoverInput<'_>) -> Step {
     let (needs_holder, holder) = (rules.mode.needs_all_of_holder(register), Vec::from_iter(register.holder_as_voter()));
     let (winner, candidates, possible_loss_bytes) = match election {
         Election::Winner { winner, candidates, possible_loss_bytes } => (winner, candidates, possible_loss_bytes),
-        Election::Blocked { obstacle: Obstacle::QuorumMissing, why, candidates, .. } if needs_holder => {
+        Election::Blocked { blocker: ElectionBlocker::QuorumMissing, why, candidates, .. } if needs_holder => {
             // Nobody has to act while the former primary is on its way back.
-            let obstacle = if is_expected_back(view, waited_ms) {
-                Obstacle::FormerPrimaryAwaited
+            let blocker = if is_expected_back(view, waited_ms) {
+                ElectionBlocker::FormerPrimaryAwaited
             } else {
-                Obstacle::QuorumMissing
+                ElectionBlocker::QuorumMissing
             };
-            return Step::Blocked { obstacle, missing: holder, why, candidates };
+            return Step::Blocked { blocker, missing: holder, why, candidates };
         }
-        Election::Blocked { obstacle, missing, why, candidates } => {
+        Election::Blocked { blocker, missing, why, candidates } => {
             let why = format!("{}{why}", explain_replays(view, &missing));
-            return Step::Blocked { obstacle, missing, why, candidates };
+            return Step::Blocked { blocker, missing, why, candidates };
         }
     };
     if !needs_holder
-        && let Some((obstacle, why)) =
-            (Undecided { view, reports: seals, winner: &winner, rules, waited_ms }).find_obstacle()
+        && let Some((blocker, why)) =
+            (Undecided { view, reports: seals, winner: &winner, rules, waited_ms }).find_blocker()
     {
-        return Step::Blocked { obstacle, missing: holder, why, candidates };
+        return Step::Blocked { blocker, missing: holder, why, candidates };
     }
     match pods.get(winner.pod.as_str()) {
         Some(view) => Step::Claim {

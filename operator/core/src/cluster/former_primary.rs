@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use super::{
     absence::{Absence, has_known_commits},
     catch_up::has_every_commit,
-    election::{ElectionRules, Obstacle},
+    election::{ElectionBlocker, ElectionRules},
     mark::Mark,
     register::{Register, Term},
     view::ClusterView,
@@ -43,18 +43,18 @@ impl Undecided<'_> {
     /// Says why the winner is not promoted yet. None if it is.
     ///
     /// A stale winner is never promoted. One that was absent only briefly waits for as long as an instance with newer data answers.
-    pub(super) fn find_obstacle(&self) -> Option<(Obstacle, String)> {
+    pub(super) fn find_blocker(&self) -> Option<(ElectionBlocker, String)> {
         let register = self.view.register;
         let mark = register.known_mark(self.rules.last.mark);
-        let bounded_wait = self.find_bounded_wait(mark).map(|why| (Obstacle::FormerPrimaryAwaited, why));
+        let bounded_wait = self.find_bounded_wait(mark).map(|why| (ElectionBlocker::FormerPrimaryAwaited, why));
         let Some(absence) = find_replica_absence(register, mark, self.winner) else { return bounded_wait };
         let newer = self.find_newer_instance(mark.streamed);
         if !absence.is_stale() && (bounded_wait.is_some() || newer.is_none()) {
             return bounded_wait;
         }
         // Nobody has to act while the former primary is expected back.
-        let obstacle = bounded_wait.map_or(Obstacle::OldData, |(obstacle, _)| obstacle);
-        Some((obstacle, self.explain_absence(absence, newer, mark)))
+        let blocker = bounded_wait.map_or(ElectionBlocker::OldData, |(blocker, _)| blocker);
+        Some((blocker, self.explain_absence(absence, newer, mark)))
     }
 
     /// An instance that answers but has not reported in this election, and that has WAL which the winner lacks. That is the holder, or a

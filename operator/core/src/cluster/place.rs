@@ -76,15 +76,15 @@ pub enum ReturnVerdict {
     Chosen(Candidate),
     /// The update strategy leaves the switchover to this replica to the user.
     LeftToUser(Candidate),
-    /// It will return to this replica, once the obstacle is gone.
-    Wait(Candidate, ReturnObstacle),
+    /// It will return to this replica, once the blocker is gone.
+    Wait(Candidate, ReturnBlocker),
     /// The switchover to this replica may begin.
     Begin(Candidate),
 }
 
 /// What a return waits for. A later variant is nearer to the return.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ReturnObstacle {
+pub enum ReturnBlocker {
     /// The replica has not streamed for long enough.
     Streaming,
     /// The replica can't take over without harm, for this reason.
@@ -98,25 +98,25 @@ pub enum ReturnObstacle {
 /// Decides while the role is not moving.
 #[must_use]
 pub fn decide_return(input: &ReturnInput<'_>) -> ReturnVerdict {
-    let judged = input.candidates.iter().map(|candidate| (candidate, find_obstacle(input, candidate)));
+    let judged = input.candidates.iter().map(|candidate| (candidate, find_blocker(input, candidate)));
     // Of equal ones, `max_by_key` takes the last.
-    let best = judged.rev().max_by_key(|(_, obstacle)| (obstacle.is_none(), obstacle.clone()));
-    let Some((candidate, obstacle)) = best else { return ReturnVerdict::NoCandidate };
-    match obstacle {
+    let best = judged.rev().max_by_key(|(_, blocker)| (blocker.is_none(), blocker.clone()));
+    let Some((candidate, blocker)) = best else { return ReturnVerdict::NoCandidate };
+    match blocker {
         _ if input.is_chosen => ReturnVerdict::Chosen(candidate.clone()),
         _ if !input.is_automatic => ReturnVerdict::LeftToUser(candidate.clone()),
-        Some(obstacle) => ReturnVerdict::Wait(candidate.clone(), obstacle),
+        Some(blocker) => ReturnVerdict::Wait(candidate.clone(), blocker),
         None => ReturnVerdict::Begin(candidate.clone()),
     }
 }
 
-fn find_obstacle(input: &ReturnInput<'_>, candidate: &Candidate) -> Option<ReturnObstacle> {
+fn find_blocker(input: &ReturnInput<'_>, candidate: &Candidate) -> Option<ReturnBlocker> {
     if let Some(why) = input.barred.get(&candidate.pod) {
-        return Some(ReturnObstacle::Unfit(why.clone()));
+        return Some(ReturnBlocker::Unfit(why.clone()));
     }
     let replica = input.view.pods.get(candidate.pod.as_str()).and_then(|pod| pod.status);
     let (Some(primary), Some(replica), true) = (input.view.admitting_primary(), replica, candidate.has_waited()) else {
-        return Some(ReturnObstacle::Streaming);
+        return Some(ReturnBlocker::Streaming);
     };
     let verdict = decide_switchover(&SwitchoverInput {
         view: input.view,
@@ -133,9 +133,9 @@ fn find_obstacle(input: &ReturnInput<'_>, candidate: &Candidate) -> Option<Retur
         SwitchoverVerdict::Wait { why } | SwitchoverVerdict::Refuse { why } => Some(why),
     };
     unfit
-        .map(ReturnObstacle::Unfit)
-        .or(input.is_busy.then_some(ReturnObstacle::OtherChange))
-        .or((!input.is_time).then_some(ReturnObstacle::Window))
+        .map(ReturnBlocker::Unfit)
+        .or(input.is_busy.then_some(ReturnBlocker::OtherChange))
+        .or((!input.is_time).then_some(ReturnBlocker::Window))
 }
 
 /// Harm that a necessary switchover accepts. A preference is not worth it.

@@ -61,7 +61,7 @@ pub fn register_retired(register: &Register, term: Term, token: &HandoverToken) 
 pub enum RetirementStep {
     /// The cluster needs a primary first, by the ordinary rules.
     NeedsPrimary,
-    /// The primary keeps serving until a person has removed this obstacle.
+    /// The primary keeps serving until a person has removed this blocker.
     Blocked(String),
     /// The primary keeps serving, and is to archive all that it has written. It is at this position now.
     Prove(Lsn),
@@ -93,7 +93,7 @@ pub fn decide_retirement(
             RetirementStep::Stopping
         }
         _ => match view.admitting_primary().zip(register_retiring(register)) {
-            Some((primary, next)) if register.timeline.is_some() => match find_obstacle(view, primary) {
+            Some((primary, next)) if register.timeline.is_some() => match find_blocker(view, primary) {
                 Some(why) => RetirementStep::Blocked(why),
                 None if goal.is_some() && primary.archive.last_archived_lsn > goal => {
                     RetirementStep::Order(Box::new(next))
@@ -116,7 +116,7 @@ fn await_token(view: &ClusterView<'_>, observation: &Observation) -> RetirementS
 }
 
 /// What would leave the cluster stopped without a token.
-fn find_obstacle(view: &ClusterView<'_>, primary: &InstanceStatus) -> Option<String> {
+fn find_blocker(view: &ClusterView<'_>, primary: &InstanceStatus) -> Option<String> {
     if primary.is_agent_outdated() {
         return Some(format!("the agent of {} is outdated: annotate pgherd.dev/restart=now", primary.pod));
     }
@@ -172,14 +172,14 @@ mod tests {
         assert_eq!(decide(&primary(), None), RetirementStep::Prove(Lsn(0x800)));
         assert_eq!(decide(&primary(), Some(0x800)), RetirementStep::Prove(Lsn(0x800)));
         assert!(matches!(decide(&primary(), Some(0x700)), RetirementStep::Order(next) if next.retirement().is_some()));
-        let obstacles: [fn(&mut InstanceStatus); 3] = [
+        let blockers: [fn(&mut InstanceStatus); 3] = [
             |it| it.agent_version = None,
             |it| it.archive.left_over = 1,
             |it| it.archive.last_error = Some("down".into()),
         ];
-        for obstacle in obstacles {
+        for blocker in blockers {
             let mut status = primary();
-            obstacle(&mut status);
+            blocker(&mut status);
             assert!(matches!(decide(&status, Some(0x700)), RetirementStep::Blocked(_)), "{status:?}");
         }
     }

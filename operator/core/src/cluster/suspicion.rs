@@ -13,7 +13,7 @@ use super::{
 use crate::{
     agent_api::{InstanceStatus, Promise, Timings},
     cluster::{
-        election::{Obstacle, pod_order},
+        election::{ElectionBlocker, pod_order},
         failsafe::is_promised,
         register::{Holder, Voter},
     },
@@ -66,7 +66,7 @@ pub enum Suspicion {
         /// Registered voters that don't answer.
         missing: Vec<Voter>,
         /// The cause.
-        obstacle: Obstacle,
+        blocker: ElectionBlocker,
         /// As above.
         recheck_after_ms: Option<u64>,
     },
@@ -279,9 +279,9 @@ impl HolderWatch<'_> {
         let best = with_data.max_by_key(|status| (status.history.as_ref().map(|it| it.timeline), status.received_lsn));
         if let Some(best) = best.filter(|_| self.mode.needs_all_of_holder(self.view.register)) {
             let why = format!("{reason}. {}", explain_lone_commits(&self.holder.pod, &best.pod));
-            let (missing, obstacle) =
-                (self.view.register.holder_as_voter().into_iter().collect(), Obstacle::QuorumMissing);
-            return Suspicion::Stranded { why, missing, obstacle, recheck_after_ms: None };
+            let (missing, blocker) =
+                (self.view.register.holder_as_voter().into_iter().collect(), ElectionBlocker::QuorumMissing);
+            return Suspicion::Stranded { why, missing, blocker, recheck_after_ms: None };
         }
         let why = format!(
             "{reason}, and too few instances answer to be sure that they have every acknowledged commit; waiting for {}",
@@ -312,15 +312,20 @@ impl HolderWatch<'_> {
     fn stranded(&self, why: String, recheck_after_ms: Option<u64>) -> Suspicion {
         let (missing, unproven) = (self.missing(), self.others_exist());
         if !unproven && let Some(why) = self.why_restore_blocks() {
-            return Suspicion::Stranded { why, missing, obstacle: Obstacle::RestoreWouldBeUndone, recheck_after_ms };
+            return Suspicion::Stranded {
+                why,
+                missing,
+                blocker: ElectionBlocker::RestoreWouldBeUndone,
+                recheck_after_ms,
+            };
         }
         if missing.is_empty() && !unproven {
             return Suspicion::Watching { why, recheck_after_ms };
         }
         let pods: Vec<&str> = missing.iter().map(|voter| voter.pod.as_str()).collect();
         let why = if pods.is_empty() { why } else { format!("{why}, or for {}", pods.join(", ")) };
-        let obstacle = if unproven { Obstacle::QuorumMissing } else { Obstacle::NobodyAnswers };
-        Suspicion::Stranded { why, missing, obstacle, recheck_after_ms }
+        let blocker = if unproven { ElectionBlocker::QuorumMissing } else { ElectionBlocker::NobodyAnswers };
+        Suspicion::Stranded { why, missing, blocker, recheck_after_ms }
     }
 
     /// Registered voters beside the holder that don't answer. Each pod once, in order.

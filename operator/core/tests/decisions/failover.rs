@@ -6,7 +6,7 @@ use pgherd_core::{
         UpstreamSilence,
     },
     cluster::{
-        election::{ElectionRules, Obstacle},
+        election::{ElectionBlocker, ElectionRules},
         failover::{FailoverInput, Step, decide_step},
         mode::Mode,
         observation::Observation,
@@ -398,7 +398,7 @@ fn nobody_is_sealed_while_those_who_answer_are_too_few_to_elect_anybody() {
     for released in [false, true] {
         scene.register.released = released;
         scene.lease_ms = if released { 1_000 } else { 60_000 };
-        let Step::Stranded { missing, obstacle: Obstacle::QuorumMissing, why, .. } = scene.step(None) else {
+        let Step::Stranded { missing, blocker: ElectionBlocker::QuorumMissing, why, .. } = scene.step(None) else {
             panic!("{:?}", scene.step(None))
         };
         assert_eq!(missing.iter().map(|voter| voter.pod.as_str()).collect::<Vec<_>>(), ["c-2"]);
@@ -541,7 +541,7 @@ fn an_election_that_waits_for_the_replay_of_a_voter_says_so() {
         let (received_lsn, replayed_lsn) = (Lsn(900), Lsn(replayed));
         scene.pods.insert("c-2".into(), reachable(InstanceStatus { received_lsn, replayed_lsn, ..status(2) }));
         match scene.step(Some(&[seal(1, 900)])) {
-            Step::Blocked { obstacle: Obstacle::QuorumMissing, why, .. } => why,
+            Step::Blocked { blocker: ElectionBlocker::QuorumMissing, why, .. } => why,
             step => panic!("{step:?}"),
         }
     };

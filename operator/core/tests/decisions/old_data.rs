@@ -3,7 +3,7 @@
 use pgherd_core::{
     agent_api::{ArchiveFinding, SealReport, Timings},
     cluster::{
-        election::{ElectionRules, Obstacle},
+        election::{ElectionBlocker, ElectionRules},
         failover::{FailoverInput, Step, decide_step},
         mark::Mark,
         observation::Observation,
@@ -73,10 +73,10 @@ impl Case {
 
     /// The winner's pod and what it may lack.
     #[track_caller]
-    fn winner(&self, reports: &[SealReport]) -> Result<(String, Option<u64>), Obstacle> {
+    fn winner(&self, reports: &[SealReport]) -> Result<(String, Option<u64>), ElectionBlocker> {
         match self.elect(reports) {
             Step::Claim { pod, possible_loss_bytes, .. } => Ok((pod, possible_loss_bytes)),
-            Step::Blocked { obstacle, .. } => Err(obstacle),
+            Step::Blocked { blocker, .. } => Err(blocker),
             other => panic!("{other:?}"),
         }
     }
@@ -105,7 +105,7 @@ fn archive_at(lsn: u64) -> ArchiveFinding {
     ArchiveFinding::Further(Content { history: TimelineHistory::root(TimelineId(3)), lsn: Lsn(lsn) })
 }
 
-fn wins(ordinal: u32, loss: Option<u64>) -> Result<(String, Option<u64>), Obstacle> {
+fn wins(ordinal: u32, loss: Option<u64>) -> Result<(String, Option<u64>), ElectionBlocker> {
     Ok((format!("c-{ordinal}"), loss))
 }
 
@@ -114,7 +114,7 @@ fn a_holder_that_is_behind_the_lease_does_not_stand_in_for_a_quorum() {
     let case = Case::with_acks(1);
     assert_eq!(case.winner(&[report(0, FLUSHED)]), wins(0, Some(0)));
     assert_eq!(case.winner(&[report(0, OLD), report(1, ACKNOWLEDGED), report(2, OLD)]), wins(1, Some(0)));
-    let Step::Blocked { obstacle: Obstacle::OldData, why, .. } = case.elect(&[report(0, OLD)]) else {
+    let Step::Blocked { blocker: ElectionBlocker::OldData, why, .. } = case.elect(&[report(0, OLD)]) else {
         panic!("it is open")
     };
     assert_eq!(
@@ -129,14 +129,14 @@ fn a_holder_that_is_behind_the_lease_does_not_stand_in_for_a_quorum() {
 fn a_holder_that_had_gone_back_proves_nothing_unless_it_has_the_last_commit_of_a_clean_stop() {
     let mut case = Case::with_acks(1);
     let replayed = [found(ArchiveFinding::Replayed, report(0, FLUSHED))];
-    assert_eq!(case.winner(&replayed), Err(Obstacle::QuorumMissing));
+    assert_eq!(case.winner(&replayed), Err(ElectionBlocker::QuorumMissing));
     case.mark = case.mark.map(|mark| Mark { is_final: true, ..mark });
     assert_eq!(case.winner(&replayed), wins(0, Some(0)));
 }
 
 #[test]
 fn a_quorum_of_voters_that_have_forgotten_what_they_acknowledged_elects_nobody() {
-    assert_eq!(Case::with_acks(1).winner(&[report(1, OLD), report(2, OLD)]), Err(Obstacle::OldData));
+    assert_eq!(Case::with_acks(1).winner(&[report(1, OLD), report(2, OLD)]), Err(ElectionBlocker::OldData));
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn an_asynchronous_failover_accepts_a_replica_that_lags_but_not_a_cluster_that_h
     let case = Case::with_acks(0);
     assert!(matches!(case.winner(&[report(1, OLD)]), Ok((_, Some(1..)))));
     assert!(matches!(case.winner(&[report(0, OLD), report(1, ACKNOWLEDGED)]), Ok((pod, Some(1..))) if pod == "c-1"));
-    assert_eq!(case.winner(&[report(0, OLD), report(1, OLD)]), Err(Obstacle::OldData));
+    assert_eq!(case.winner(&[report(0, OLD), report(1, OLD)]), Err(ElectionBlocker::OldData));
 }
 
 #[test]
@@ -154,7 +154,7 @@ fn beside_a_holder_with_old_data_a_replica_that_is_one_commit_newer_stays_closed
     let mark = case.mark.expect("a mark");
     for mark in [Mark { is_final: true, ..mark }, Mark { streamed: mark.acknowledged, ..mark }] {
         case.mark = Some(mark);
-        assert_eq!(case.winner(&snapshots), Err(Obstacle::OldData), "{mark:?}");
+        assert_eq!(case.winner(&snapshots), Err(ElectionBlocker::OldData), "{mark:?}");
         assert!(matches!(case.winner(&[report(0, OLD), report(1, FLUSHED)]), Ok((pod, _)) if pod == "c-1"));
     }
 }
@@ -162,7 +162,7 @@ fn beside_a_holder_with_old_data_a_replica_that_is_one_commit_newer_stays_closed
 #[test]
 fn what_one_member_has_found_in_the_archive_counts_for_all() {
     let reports = [found(archive_at(0xA00), report(1, OLD)), found(ArchiveFinding::Unreachable, report(2, FLUSHED))];
-    assert_eq!(Case::rebuilt().winner(&reports), Err(Obstacle::OldData));
+    assert_eq!(Case::rebuilt().winner(&reports), Err(ElectionBlocker::OldData));
 }
 
 #[test]
@@ -179,7 +179,7 @@ fn the_volume_of_a_displaced_cluster_never_wins_by_its_higher_term() {
     let displaced = found(ArchiveFinding::Displaced("db/c".into()), report(2, FLUSHED));
     assert_eq!(Case::rebuilt().winner(&[owner.clone(), displaced]), wins(1, None));
     let undecided = [owner, report(2, FLUSHED)].map(|report| found(ArchiveFinding::Unreachable, report));
-    assert_eq!(Case::rebuilt().winner(&undecided), Err(Obstacle::OldData), "only the archive knows its owner");
+    assert_eq!(Case::rebuilt().winner(&undecided), Err(ElectionBlocker::OldData), "only the archive knows its owner");
 }
 
 #[test]

@@ -7,7 +7,7 @@ mod proof;
 use pgherd_core::{
     agent_api::{ArchiveFinding, InstanceStatus, Phase, RecoveryTarget, SealReport, SlowPart, Timings, VolumeRoom},
     cluster::{
-        election::{ElectionRules, Obstacle},
+        election::{ElectionBlocker, ElectionRules},
         failover::{FailoverInput, Step, decide_step},
         former_primary::{CERTAIN_LOSS_WAIT_MS, POSSIBLE_LOSS_WAIT_MS},
         observation::Observation,
@@ -104,20 +104,20 @@ impl Case {
     }
 
     #[track_caller]
-    fn winner(&self, positions: &[(u32, u64)]) -> Result<String, Obstacle> {
+    fn winner(&self, positions: &[(u32, u64)]) -> Result<String, ElectionBlocker> {
         match self.elect(positions) {
             Step::Claim { pod, .. } => Ok(pod),
-            Step::Blocked { obstacle, .. } => Err(obstacle),
+            Step::Blocked { blocker, .. } => Err(blocker),
             other => panic!("{other:?}"),
         }
     }
 }
 
-fn pod(ordinal: u32) -> Result<String, Obstacle> {
+fn pod(ordinal: u32) -> Result<String, ElectionBlocker> {
     Ok(format!("c-{ordinal}"))
 }
 
-const WAITS: Result<String, Obstacle> = Err(Obstacle::FormerPrimaryAwaited);
+const WAITS: Result<String, ElectionBlocker> = Err(ElectionBlocker::FormerPrimaryAwaited);
 
 #[test]
 fn after_a_clean_stop_a_replica_that_is_behind_waits_for_five_minutes() {
@@ -255,10 +255,10 @@ fn restored() -> Case {
 #[test]
 fn a_member_that_missed_a_restore_is_never_promoted() {
     let mut case = restored();
-    let Step::Stranded { obstacle, why, .. } = case.decide(&case.register, None) else { panic!("a failover begins") };
-    assert_eq!(obstacle, Obstacle::RestoreWouldBeUndone);
+    let Step::Stranded { blocker, why, .. } = case.decide(&case.register, None) else { panic!("a failover begins") };
+    assert_eq!(blocker, ElectionBlocker::RestoreWouldBeUndone);
     assert!(why.contains("the restore mistake") && why.contains("waits for c-0"), "{why}");
-    assert_eq!(case.winner(&[(1, COMPLETE)]), Err(Obstacle::RestoreWouldBeUndone));
+    assert_eq!(case.winner(&[(1, COMPLETE)]), Err(ElectionBlocker::RestoreWouldBeUndone));
     assert_eq!(case.winner(&[(1, COMPLETE), (0, BEHIND)]), pod(0));
 
     case.pods.get_mut("c-1").expect("the pod").status = Some(example::status(1));
@@ -272,7 +272,7 @@ fn a_restore_still_counts_after_a_later_one_was_rolled_back() {
     let given_up =
         Register { restore: Some(RestoreMark { id: "later".into(), order: None, rollback: None }), ..ordered };
     case.register = register_regranted(&given_up, "c-0", "u0");
-    assert_eq!(case.winner(&[(1, COMPLETE)]), Err(Obstacle::RestoreWouldBeUndone));
+    assert_eq!(case.winner(&[(1, COMPLETE)]), Err(ElectionBlocker::RestoreWouldBeUndone));
     case.register.earlier_restore = None;
     assert_eq!(case.winner(&[(1, COMPLETE)]), pod(1));
 }

@@ -99,11 +99,11 @@ impl<'a> Load<'a> {
         self.progress.set((step, done + amount, total));
     }
 
-    /// Reports the progress, and lets the work go on unless there is an `obstacle`.
-    pub(super) fn set_pace(&self, obstacle: Option<&str>) -> Result<(), LoadError> {
-        self.is_free.send_replace(obstacle.is_none());
+    /// Reports the progress, and lets the work go on unless there is a `blocker`.
+    pub(super) fn set_pace(&self, blocker: Option<&str>) -> Result<(), LoadError> {
+        self.is_free.send_replace(blocker.is_none());
         let (step, done, total) = self.progress.get();
-        let state = State::Working(match (obstacle, (100 * done).checked_div(total)) {
+        let state = State::Working(match (blocker, (100 * done).checked_div(total)) {
             (Some(why), _) => format!("waiting, because {why}"),
             // The total is an estimate.
             (None, Some(percent)) => format!("{step}: {}%", percent.min(99)),

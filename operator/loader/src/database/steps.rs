@@ -36,17 +36,17 @@ pub(super) async fn load_and_prove(load: &Load<'_>) -> Result<State, LoadError> 
     };
     survey.require_locks(load.shares())?;
 
-    let mut obstacles = create_database(load, &objects, &survey, &encoding).await?;
+    let mut blockers = create_database(load, &objects, &survey, &encoding).await?;
     let mut definer = Definer::new(load, &objects, &facts, &encoding, survey.count_partitions());
     definer.run_stage("creating the tables", Stage::BeforeRows).await?;
-    obstacles.extend(definer.take_failures());
-    if !obstacles.is_empty() && !load.order.is_partly_enough {
-        return Ok(State::Refused(obstacles));
+    blockers.extend(definer.take_failures());
+    if !blockers.is_empty() && !load.order.is_partly_enough {
+        return Ok(State::Refused(blockers));
     }
     let mut notes = survey.keep_present(&load.open_writer().await?).await?;
     notes.extend(definer.describe_remote_views());
     load.change_report(|report| {
-        report.left.extend(obstacles);
+        report.left.extend(blockers);
         report.notes.extend(notes);
         report.opening.clone_from(&survey.opening);
     })?;

@@ -8,7 +8,7 @@ use super::{Change, parse_duration};
 
 #[derive(Debug, Args)]
 #[command(mut_arg("name", |name| name.help("The cluster that has spec.migration")))]
-#[command(mut_arg("dry_run", |dry_run| dry_run.help("Print the obstacles, the remarks and the patch, and change nothing")))]
+#[command(mut_arg("dry_run", |dry_run| dry_run.help("Print the blockers, the remarks and the patch, and change nothing")))]
 pub(crate) struct MoveWrites {
     #[command(flatten)]
     pub change: Change,

@@ -25,7 +25,7 @@ pub(crate) struct TakeOver {
     /// A regional switchover: first retire the source in this namespace [default: as for the standby]
     #[arg(long, value_name = "NAMESPACE", value_parser = parse_name)]
     pub from_namespace: Option<String>,
-    /// With --dry-run: exit with 5 if it finds an obstacle
+    /// With --dry-run: exit with 5 if it finds a blocker
     #[arg(long, requires = "dry_run")]
     pub strict: bool,
     /// Change clusters of Argo CD or Flux if their syncs are suspended, and print what to commit
@@ -46,7 +46,7 @@ impl TakeOver {
 #[command(mut_arg("name", |name| name.help("The Cluster of CloudNativePG")))]
 #[command(mut_arg("yes", |yes| yes.help("Prepare without asking, but ask before writes pause")))]
 #[command(mut_arg("confirm", |confirm| confirm.help("Don't ask at all; takes the Cluster's name")))]
-#[command(mut_arg("dry_run", |dry_run| dry_run.help("Print the plan, its obstacles and the new manifests, and change nothing")))]
+#[command(mut_arg("dry_run", |dry_run| dry_run.help("Print the plan, its blockers and the new manifests, and change nothing")))]
 pub(crate) struct MoveIn {
     #[command(flatten)]
     pub change: Change,

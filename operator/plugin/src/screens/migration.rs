@@ -55,7 +55,7 @@ pub(super) fn list_facts(cluster: &Cluster) -> Vec<(&'static str, String)> {
     let lag = status.lag_bytes.map_or_else(|| "unknown".to_owned(), |bytes| format!("{} of WAL", size(bytes)));
     facts.extend(has_follower.then_some(("lag", lag)));
     facts.extend(status.has_way_back.map(|has| ("way back", if has { "yes" } else { "none" }.to_owned())));
-    facts.extend(status.obstacles.iter().map(|obstacle| ("obstacle", obstacle.clone())));
+    facts.extend(status.obstacles.iter().map(|blocker| ("blocker", blocker.clone())));
     facts.extend(list_remarks(status).take(MAX_REMARKS).map(|remark| ("remark", remark.clone())));
     let more = list_remarks(status).skip(MAX_REMARKS).count();
     facts.extend((more > 0).then(|| ("remark", format!("explain shows {more} more"))));
@@ -65,8 +65,8 @@ pub(super) fn list_facts(cluster: &Cluster) -> Vec<(&'static str, String)> {
 /// The lines of `explain`.
 pub(super) fn draw_findings(cluster: &Cluster, style: &Style) -> Vec<String> {
     let Some(status) = find_running(cluster) else { return Vec::new() };
-    let obstacles = status.obstacles.iter().map(|obstacle| ("obstacle: ", obstacle));
-    let all = obstacles.chain(list_remarks(status).map(|remark| ("remark: ", remark)));
+    let blockers = status.obstacles.iter().map(|blocker| ("blocker: ", blocker));
+    let all = blockers.chain(list_remarks(status).map(|remark| ("remark: ", remark)));
     all.flat_map(|(label, text)| wrap(text, label, "  ", style.width)).collect()
 }
 
@@ -81,7 +81,7 @@ pub(super) fn find_next(cluster: &Cluster) -> Option<String> {
     Some(format!("kubectl pgherd move-writes {} {flag}", cluster.name()))
 }
 
-/// `status.migration`, and its obstacles and remarks as lists that are always there.
+/// `status.migration`, and its blockers and remarks as lists that are always there.
 pub(super) fn summarise(cluster: &Cluster) -> Value {
     let Some(status) = &cluster.status.migration else { return Value::Null };
     let mut record = cluster.records.migration.as_object().cloned().unwrap_or_default();

@@ -125,7 +125,7 @@ fn describe_moved_writes(cluster: &Cluster) -> Option<String> {
     cluster.condition(READY, "True").filter(|ready| ready.reason == Reason::WritesMoved).map(|it| it.message.clone())
 }
 
-/// An obstacle is shown as a trouble instead.
+/// A blocker is shown as a trouble instead.
 fn describe_readiness(cluster: &Cluster) -> Option<String> {
     let describe = |status, word| Some(format!("{word}: {}", cluster.condition(READY_TO_TAKE_OVER, status)?.message));
     describe("True", "ready").or_else(|| describe("Unknown", "not yet"))

@@ -96,7 +96,7 @@ async fn find_existing(api: &Api, name: &str, dependants: &[Value], report: &mut
     let message = format!("There is no PostgresCluster {name}, in the manifest or in the namespace {}.", api.namespace);
     for object in dependants {
         report.add_about(
-            Level::Obstacle,
+            Level::Blocker,
             Topic::Manifest,
             &message,
             "Correct spec.clusterRef.",
@@ -147,7 +147,7 @@ async fn check_attributes_classes(
         if classes.iter().chain(manifest.list("VolumeAttributesClass")).all(|class| class.name() != name) {
             let message = format!("The VolumeAttributesClass {name} does not exist.");
             report.add(
-                Level::Obstacle,
+                Level::Blocker,
                 Topic::Storage,
                 &message,
                 &format!("Create it, or correct {field}.volumeAttributesClassName."),

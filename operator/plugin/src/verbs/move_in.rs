@@ -153,7 +153,7 @@ fn require_none(moving: &Move<'_>, findings: &Findings) -> Result<()> {
     match findings.refusals.len() {
         0 => Ok(()),
         count => {
-            Err(Error::Refused(format!("the move has {count} obstacle(s), so {} keeps serving.", moving.names.old)))
+            Err(Error::Refused(format!("the move has {count} blocker(s), so {} keeps serving.", moving.names.old)))
         }
     }
 }

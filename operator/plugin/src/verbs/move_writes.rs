@@ -96,6 +96,6 @@ async fn submit(
 fn say_findings(session: &Session, status: &MigrationStatus) -> Result<()> {
     status.error.iter().try_for_each(|error| session.say(&format!("Last error: {error}")))?;
     status.message.iter().filter(|_| status.error.is_none()).try_for_each(|it| session.say(&format!("Now: {it}")))?;
-    status.obstacles.iter().try_for_each(|obstacle| session.say(&format!("Obstacle: {obstacle}")))?;
+    status.obstacles.iter().try_for_each(|blocker| session.say(&format!("Blocker: {blocker}")))?;
     list_remarks(status).try_for_each(|remark| session.say(&format!("Remark: {remark}")))
 }

@@ -43,7 +43,7 @@ pub(crate) async fn run(session: &Session, call: &TakeOver) -> Result<i32> {
     findings.print();
     let code = take_over(session, call, &standby).await?;
     match findings.refusals.len() {
-        count @ 1.. if call.strict => Err(Error::Refused(format!("the dry run has found {count} obstacle(s)."))),
+        count @ 1.. if call.strict => Err(Error::Refused(format!("the dry run has found {count} blocker(s)."))),
         _ => Ok(code),
     }
 }

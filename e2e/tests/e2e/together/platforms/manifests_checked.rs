@@ -3,7 +3,7 @@
 use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply};
 use serde_json::json;
 
-use super::{check, has_obstacle};
+use super::{check, has_blocker};
 use crate::{checks::claim, in_namespace, manifests};
 
 const ROLE: &str =
@@ -29,7 +29,7 @@ async fn check_passes_no_object_that_would_do_nothing() -> Result<()> {
             ("{name: wiki}\nspec: {", "{name: wiki}\nspec: {inRoles: [pgherd_pooler], ", "pgherd_pooler"),
         ] {
             let (code, findings) = check(namespace, &["-f", "-"], &good.replace(right, wrong)).await?;
-            if code != Some(3) || !has_obstacle(&findings, words, "") {
+            if code != Some(3) || !has_blocker(&findings, words, "") {
                 missed.push(format!("{words} gave {code:?}: {}", json!(findings)));
             }
         }

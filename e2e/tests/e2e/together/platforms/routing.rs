@@ -12,7 +12,7 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
-use super::{check, has_obstacle};
+use super::{check, has_blocker};
 use crate::{
     checks::{claim, take_backup},
     in_namespace, manifests,
@@ -78,7 +78,7 @@ async fn clients_follow_switchovers_while_a_policy_refuses_the_labels() -> Resul
             }
             let (code, findings) = check(namespace, &["c"], "").await?;
             let is_of_failover = findings.iter().any(|it| it["topic"] == "failover" && it["level"] == "obstacle");
-            claim(code == Some(3) && is_of_failover && has_obstacle(&findings, "owner", "inheritedMetadata"), || {
+            claim(code == Some(3) && is_of_failover && has_blocker(&findings, "owner", "inheritedMetadata"), || {
                 format!("check gave {code:?} {findings:?}")
             })
         })

@@ -178,7 +178,7 @@ async fn reach_source(request: &MigrationRequest, folder: &Path) -> Result<(Acce
     Ok((source, admin))
 }
 
-/// For an address that leads to no other primary. None if the migration has not begun, so that all obstacles are named together.
+/// For an address that leads to no other primary. None if the migration has not begun, so that all blockers are named together.
 async fn do_without_source(layout: &Layout, answering: Answering) -> Result<Option<MigrationReport>, MigrationError> {
     let ours = end::find_begun(layout).await?;
     let what = if answering == Answering::Replica { "a replica" } else { "this cluster" };

@@ -32,14 +32,14 @@ pub(super) struct Situation {
     pub(super) failure: Option<String>,
     /// The same for a move that has failed, or a stream that is lost. Removing the cause does not end it.
     pub(super) error: Option<String>,
-    pub(super) obstacles: Findings,
+    pub(super) blockers: Findings,
     pub(super) standing: Standing,
     pub(super) extra_pause: Option<Duration>,
     /// The data that is not replicated would lengthen the pause by more than the user accepts.
     pub(super) is_too_slow: bool,
     /// The writes are to move.
     pub(super) is_ordered: bool,
-    /// They are about to move in spite of all obstacles.
+    /// They are about to move in spite of all blockers.
     pub(super) is_forced: bool,
 }
 
@@ -47,7 +47,7 @@ impl Situation {
     /// All that stands against a move.
     pub(super) fn list_doubts(&self) -> Vec<String> {
         let failures = self.error.iter().chain(&self.failure).cloned();
-        failures.chain(self.obstacles.list(Severity::Obstacle)).chain(self.progress.iter().cloned()).collect()
+        failures.chain(self.blockers.list(Severity::Blocker)).chain(self.progress.iter().cloned()).collect()
     }
 
     pub(super) async fn report(
@@ -58,7 +58,7 @@ impl Situation {
         memory: &mut MigrationMemory,
     ) -> MigrationReport {
         let mut failures = Vec::from_iter(self.error.iter().chain(&self.failure).cloned());
-        failures.extend(self.obstacles.describe_obstacles().filter(|_| self.is_ordered));
+        failures.extend(self.blockers.describe_blockers().filter(|_| self.is_ordered));
         let is_failing = !failures.is_empty() && !self.is_forced;
         let missing = journal.forced.as_ref().map(|forced| forced.missing.clone());
         let sentences = [
@@ -69,9 +69,9 @@ impl Situation {
         ];
         let message = Some(sentences.concat().join("; ")).filter(|text| !text.is_empty());
         let mut findings = survey::survey(pair, memory).await;
-        let known = findings.list(Severity::Obstacle);
-        let fresh = self.obstacles.list(Severity::Obstacle).into_iter().filter(|obstacle| !known.contains(obstacle));
-        findings.extend(Findings::of(Severity::Obstacle, fresh));
+        let known = findings.list(Severity::Blocker);
+        let fresh = self.blockers.list(Severity::Blocker).into_iter().filter(|blocker| !known.contains(blocker));
+        findings.extend(Findings::of(Severity::Blocker, fresh));
         // If one of these fails, the status keeps what it has, and the report still says which server takes the writes.
         let warn = |error: &SqlError| tracing::warn!(%error, "failed to watch the other server");
         let watch = observe_watch(pair).await.inspect_err(warn).ok();
@@ -100,7 +100,7 @@ impl Situation {
             }
         };
         Ok(MigrationOutlook {
-            obstacles: findings.list(Severity::Obstacle),
+            blockers: findings.list(Severity::Blocker),
             error: self.error.clone(),
             lag_bytes: pair.leader().observe_lag().await?.map(round_lag),
             tables: Some(MigrationTables { total, copied, compared }),

@@ -192,7 +192,7 @@ async fn follow(
     // A write to a table that is not watched would not void its proof.
     if unwatched.is_none() || pair.we_lead {
         situation.standing = proof::advance(pair, situation.is_ordered, &mut memory.proof).await?;
-        situation.obstacles = std::mem::take(&mut situation.standing.obstacles);
+        situation.blockers = std::mem::take(&mut situation.standing.blockers);
     }
     let is_connected = situation.standing.ground.streams.is_some();
     let proving = situation.standing.progress.take().filter(|_| is_connected || trouble.is_none());

@@ -11,7 +11,7 @@ pub(super) enum Note {
     Skipped,
     /// Why no further check may rehearse it. It continues the words "not rehearsed, because".
     Stopped,
-    /// What the upgrade loses. Only a check that has found no other obstacle writes it.
+    /// What the upgrade loses. Only a check that has found no other blocker writes it.
     Losses,
 }
 

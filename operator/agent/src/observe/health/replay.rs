@@ -1,7 +1,7 @@
 //! Measures the lag of a replica from the samples that are taken anyway, and asks PostgreSQL why a replay stands still.
 
 use pgherd_core::{
-    agent_api::{NOTICEABLE_LAG_MS, ReplayObstacle},
+    agent_api::{NOTICEABLE_LAG_MS, ReplayBlocker},
     cluster::lag::{LagMeter, ReplaySample},
     postgres::lsn::Lsn,
 };
@@ -18,7 +18,7 @@ use crate::{
 
 /// What the startup process waits for, and the client that is most probably in its way. `pg_locks` names the holder of a lock;
 /// `pg_blocking_pids` does not know the startup process. For the other conflicts the oldest snapshot or transaction is the first suspect.
-const OBSTACLE: &str = "SELECT pg_get_wal_replay_pause_state() <> 'not paused', startup.wait_event_type, startup.wait_event, \
+const BLOCKER: &str = "SELECT pg_get_wal_replay_pause_state() <> 'not paused', startup.wait_event_type, startup.wait_event, \
     client.pid, client.usename::text, client.datname::text, client.application_name FROM pg_stat_activity startup \
     LEFT JOIN LATERAL (SELECT * FROM pg_stat_activity a WHERE a.backend_type = 'client backend' AND a.pid <> pg_backend_pid() \
         AND CASE WHEN startup.wait_event_type = 'Lock' THEN a.pid IN (SELECT held.pid FROM pg_locks held \
@@ -53,7 +53,7 @@ impl LagWatch {
         agent.board.update(|status| {
             status.health.lag = lag;
             if lag.is_none_or(|lag| lag.standing_ms < NOTICEABLE_LAG_MS) {
-                status.health.replay_obstacle = None;
+                status.health.replay_blocker = None;
             }
         });
     }
@@ -75,21 +75,21 @@ pub(super) async fn keep_explaining(agent: &Agent) {
         if !status.postgres_up || status.health.lag.is_none_or(|lag| lag.standing_ms < NOTICEABLE_LAG_MS) {
             continue;
         }
-        match observe_obstacle(agent).await {
-            Ok(obstacle) => agent.board.update(|status| status.health.replay_obstacle = obstacle),
+        match observe_blocker(agent).await {
+            Ok(blocker) => agent.board.update(|status| status.health.replay_blocker = blocker),
             Err(error) => tracing::warn!(%error, "failed to find out why the replay stands still"),
         }
     }
 }
 
-async fn observe_obstacle(agent: &Agent) -> Result<Option<ReplayObstacle>, SqlError> {
+async fn observe_blocker(agent: &Agent) -> Result<Option<ReplayBlocker>, SqlError> {
     let session = Session::connect_own(&agent.layout, "postgres", TIMEOUT).await?;
-    Ok(session.query(OBSTACLE, &[]).await?.first().map(read_obstacle))
+    Ok(session.query(BLOCKER, &[]).await?.first().map(read_blocker))
 }
 
-fn read_obstacle(row: &Row) -> ReplayObstacle {
+fn read_blocker(row: &Row) -> ReplayBlocker {
     let text = |column| row.get::<_, Option<&str>>(column).unwrap_or_default();
-    let without_client = |cause: String| ReplayObstacle { cause, blocking_pid: None };
+    let without_client = |cause: String| ReplayBlocker { cause, blocking_pid: None };
     if row.get(0) {
         return without_client("it was paused, and SELECT pg_wal_replay_resume() continues it".to_owned());
     }
@@ -106,5 +106,5 @@ fn read_obstacle(row: &Row) -> ReplayObstacle {
         Some(pid) => format!("process {pid} (user {:?}, database {:?}, application {:?})", text(4), text(5), text(6)),
         None => "a transaction".to_owned(),
     };
-    ReplayObstacle { cause: format!("it waits for {conflict} that {client} holds"), blocking_pid }
+    ReplayBlocker { cause: format!("it waits for {conflict} that {client} holds"), blocking_pid }
 }

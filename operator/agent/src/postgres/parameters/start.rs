@@ -40,7 +40,7 @@ pub(super) struct Candidate<'a> {
 
 impl Candidate<'_> {
     /// Why a server would not start, or let nobody in; None where nothing speaks against it.
-    pub(super) async fn find_obstacle(&self) -> Result<Option<String>, ProgramError> {
+    pub(super) async fn find_blocker(&self) -> Result<Option<String>, ProgramError> {
         if let Some(missing) = self.find_missing_library() {
             return Ok(Some(missing));
         }

@@ -11,7 +11,7 @@ async fn refuse(own: &Server, request: MigrationRequest, parts: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn all_obstacles_are_named_at_once_before_the_source_changes() {
+async fn all_blockers_are_named_at_once_before_the_source_changes() {
     let (source, own) = tokio::join!(Server::start(), Server::start());
     pgherd_test_kit::realistic::load(&source.instance.clients()).await.unwrap();
     source
@@ -95,7 +95,7 @@ async fn a_table_that_fails_is_named_and_can_be_corrected_or_given_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_refusal_ends_as_soon_as_its_obstacle_is_gone() {
+async fn a_refusal_ends_as_soon_as_its_blocker_is_gone() {
     let (source, own) = tokio::join!(Server::start(), Server::start());
     source.app.execute("CREATE TABLE public.things (name text)").await.unwrap();
     let again = MigrationRequest { was_refused: true, ..request(&own, &source, MigrationGoal::Source) };

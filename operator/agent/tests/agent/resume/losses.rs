@@ -9,12 +9,12 @@ use pgherd_core::{
     agent_api::{DataSource, InstanceStatus, Phase, RecoveryTarget, ReplicaSourcePolicy, ScriptPlan, ScriptRepeat},
     backup::{
         record::{EncryptionConfig, StoreConfig},
-        resume::{Doubt, Obstacle},
+        resume::{Doubt, ResumeBlocker},
     },
 };
 use pgherd_test_kit::broken_wal::Damage;
 
-use super::site::{Site, archive_row, first_day, reconfigure, serve, wait_obstacle};
+use super::site::{Site, archive_row, first_day, reconfigure, serve, wait_blocker};
 use crate::{
     restores::back_up,
     support::{
@@ -147,7 +147,7 @@ async fn a_store_that_fails_and_a_missing_identity_never_give_an_empty_database(
     let expect_stall = async |mut cluster: Cluster, store: StoreConfig| {
         cluster.config.store = Some(store);
         let newcomer = cluster.start("c-0", "uid-0");
-        wait_obstacle(&newcomer, |obstacle| matches!(obstacle, Obstacle::StoreFails(_))).await;
+        wait_blocker(&newcomer, |blocker| matches!(blocker, ResumeBlocker::StoreFails(_))).await;
         newcomer.terminate().await;
     };
     for store in [
@@ -174,7 +174,7 @@ async fn a_gap_in_the_archive_waits_for_the_user_and_then_ends_the_restore() {
     site.folder.store.delete(&location.wal_key(&lost)).await.unwrap();
 
     let newcomer = second.start("c-0", "uid-0");
-    wait_obstacle(&newcomer, |obstacle| *obstacle == Obstacle::Doubt(Doubt::Gap(lost.clone()))).await;
+    wait_blocker(&newcomer, |blocker| *blocker == ResumeBlocker::Doubt(Doubt::Gap(lost.clone()))).await;
     reconfigure(&newcomer, |config| config.resume.as_mut().unwrap().restores_anyway = true);
     let status = wait_for(&newcomer, "serving", |status| status.phase == Phase::Primary).await;
     assert!(status.source.unwrap().differences.concat().contains(&lost));
@@ -233,7 +233,8 @@ async fn a_break_in_the_wal_waits_for_the_user_and_then_ends_the_restore() {
     primary.lose_power().await;
 
     let newcomer = second.start("c-0", "uid-0");
-    wait_obstacle(&newcomer, |it| matches!(it, Obstacle::Doubt(doubt) if doubt.to_string().contains(&broken))).await;
+    wait_blocker(&newcomer, |it| matches!(it, ResumeBlocker::Doubt(doubt) if doubt.to_string().contains(&broken)))
+        .await;
     reconfigure(&newcomer, |config| config.resume.as_mut().unwrap().restores_anyway = true);
     let status = wait_for(&newcomer, "serving", |status| status.phase == Phase::Primary).await;
     assert!(status.source.unwrap().differences.concat().contains(&broken));

@@ -16,7 +16,7 @@ use pgherd_backup::{
 use pgherd_core::{
     agent_api::{Presence, Standing},
     backup::{
-        resume::{Doubt, Obstacle},
+        resume::{Doubt, ResumeBlocker},
         retention::RetentionPolicy,
     },
 };
@@ -26,7 +26,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::site::{Site, archive_row, first_day, reconfigure, serve, wait_obstacle, wait_standing};
+use super::site::{Site, archive_row, first_day, reconfigure, serve, wait_blocker, wait_standing};
 use crate::{
     restores::{back_up, backup_options},
     support::takeover::{bring_up, claim, seal_all, session, streams, wait_for, wait_write},
@@ -43,14 +43,14 @@ async fn an_idle_replica_refuses_a_second_cluster_and_the_refusal_is_final() {
 
     second.config.resume.as_mut().unwrap().interval_ms = 9_000;
     let rival = second.start("c-0", "uid-0");
-    wait_obstacle(&rival, |obstacle| *obstacle == Obstacle::InUse).await;
+    wait_blocker(&rival, |blocker| *blocker == ResumeBlocker::InUse).await;
     rival.terminate().await;
     replica.lose_power().await;
 
     let mut second = site.cluster("second");
     second.config.resume.as_mut().unwrap().restores_anyway = true;
     let rival = second.start("c-0", "uid-0");
-    wait_obstacle(&rival, |obstacle| *obstacle == Obstacle::InUse).await;
+    wait_blocker(&rival, |blocker| *blocker == ResumeBlocker::InUse).await;
     rival.terminate().await;
 }
 
@@ -127,7 +127,7 @@ async fn the_record_follows_its_cluster_and_no_other_one() {
     site.wait_record(|record| record.unwrap().other_systems.contains(&system_id)).await;
     let second = site.cluster("second");
     let newcomer = second.start("c-0", "uid-0");
-    wait_obstacle(&newcomer, |it| matches!(it, Obstacle::Unrestorable(why) if why.contains("completed a backup")))
+    wait_blocker(&newcomer, |it| matches!(it, ResumeBlocker::Unrestorable(why) if why.contains("completed a backup")))
         .await;
     newcomer.terminate().await;
 
@@ -140,7 +140,7 @@ async fn the_record_follows_its_cluster_and_no_other_one() {
     primary.terminate().await;
     let third = site.cluster("third");
     let newcomer = third.start("c-0", "uid-0");
-    wait_obstacle(&newcomer, |obstacle| *obstacle == Obstacle::Doubt(Doubt::Resting)).await;
+    wait_blocker(&newcomer, |blocker| *blocker == ResumeBlocker::Doubt(Doubt::Resting)).await;
     newcomer.terminate().await;
 
     // It wakes with an earlier manifest, which lacks the field.

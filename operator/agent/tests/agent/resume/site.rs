@@ -6,7 +6,7 @@ use pgherd_agent::lease::store::MemoryRegister;
 use pgherd_backup::catalog::ClusterFolder;
 use pgherd_core::{
     agent_api::{InstanceConfig, InstanceStatus, ResumeConfig, Standing},
-    backup::resume::{CurrentDatabase, Obstacle},
+    backup::resume::{CurrentDatabase, ResumeBlocker},
     cluster::register::{Register, VoterSet},
 };
 use pgherd_test_kit::{Polled, server::Server, wait_found};
@@ -87,11 +87,11 @@ pub(super) async fn wait_standing(instance: &Instance, standing: Standing) -> In
     .await
 }
 
-/// The instance stalls with such an obstacle, and has no database.
-pub(super) async fn wait_obstacle(instance: &Instance, is_expected: impl Fn(&Obstacle) -> bool) {
+/// The instance stalls with such a blocker, and has no database.
+pub(super) async fn wait_blocker(instance: &Instance, is_expected: impl Fn(&ResumeBlocker) -> bool) {
     wait_for(instance, "stalled", |status| {
         assert_eq!(status.member, None, "it has started");
-        status.resume.as_ref().unwrap().obstacle.as_ref().is_some_and(&is_expected)
+        status.resume.as_ref().unwrap().blocker.as_ref().is_some_and(&is_expected)
     })
     .await;
 }

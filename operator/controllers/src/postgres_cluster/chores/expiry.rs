@@ -119,7 +119,7 @@ fn explain_overdue(expiry: &Expiry, now: Timestamp) -> Option<String> {
             Delete it yourself, or remove spec.bootstrap to keep it"
                 .to_owned()
         }
-        Err(obstacle) => obstacle.to_string(),
+        Err(blocker) => blocker.to_string(),
     })
 }
 

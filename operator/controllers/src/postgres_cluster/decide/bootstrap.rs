@@ -150,7 +150,7 @@ fn explain_wait(observed: &Observed, silent: &[String]) -> String {
     let describe = |name: &String| {
         let pod = observed.pod(name);
         let said = pod.and_then(ObservedPod::status).map(|status| &status.message).filter(|said| !said.is_empty());
-        let why = said.or_else(|| Some(&pod?.obstacle()?.message));
+        let why = said.or_else(|| Some(&pod?.blocker()?.message));
         why.map_or_else(|| name.clone(), |why| format!("{name} ({why})"))
     };
     let is_explained = silent.iter().filter_map(|name| observed.pod(name)).any(|pod| pod.failed_mount.is_some());

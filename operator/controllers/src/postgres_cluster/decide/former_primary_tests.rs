@@ -1,7 +1,7 @@
 //! The clock of the wait for a former primary, over many reconciles.
 
 use pgherd_core::cluster::{
-    election::Obstacle,
+    election::ElectionBlocker,
     failover::Step,
     former_primary::CERTAIN_LOSS_WAIT_MS,
     register::{FailoverNote, Register},
@@ -31,7 +31,7 @@ fn waits(memory: &mut Memory, now: Now, replica_answers: bool) -> bool {
     let _plan = decide(&cluster, &seen, memory, now);
     let lease = &seen.register.as_ref().unwrap().view;
     match decide_failover_step(&cluster, lease, &seen, memory, Some(&[sealed(1, 0x200_0000)])) {
-        Step::Blocked { obstacle: Obstacle::FormerPrimaryAwaited, .. } => true,
+        Step::Blocked { blocker: ElectionBlocker::FormerPrimaryAwaited, .. } => true,
         Step::Claim { .. } => false,
         other => panic!("{other:?}"),
     }

@@ -1,7 +1,7 @@
 //! What a reconcile is to do.
 
 use pgherd_core::cluster::{
-    election::Obstacle,
+    election::ElectionBlocker,
     failover::Step,
     register::{CandidateVerdict, Register, Voter, VoterSet},
     slowness::StallVerdict,
@@ -102,17 +102,17 @@ pub struct Blocked {
 
 impl Blocked {
     pub(in crate::postgres_cluster) fn new(
-        obstacle: Obstacle,
+        blocker: ElectionBlocker,
         missing: Vec<Voter>,
         why: String,
         candidates: Vec<CandidateVerdict>,
     ) -> Self {
-        let reason = match obstacle {
-            Obstacle::NobodyAnswers => Reason::NobodyAnswers,
-            Obstacle::QuorumMissing => Reason::QuorumMissing,
-            Obstacle::FormerPrimaryAwaited => Reason::FormerPrimaryAwaited,
-            Obstacle::RestoreWouldBeUndone => Reason::RestoreWouldBeUndone,
-            Obstacle::OldData => Reason::OldData,
+        let reason = match blocker {
+            ElectionBlocker::NobodyAnswers => Reason::NobodyAnswers,
+            ElectionBlocker::QuorumMissing => Reason::QuorumMissing,
+            ElectionBlocker::FormerPrimaryAwaited => Reason::FormerPrimaryAwaited,
+            ElectionBlocker::RestoreWouldBeUndone => Reason::RestoreWouldBeUndone,
+            ElectionBlocker::OldData => Reason::OldData,
         };
         Self { reason, missing: missing.into_iter().map(|voter| voter.pod).collect(), why, candidates }
     }

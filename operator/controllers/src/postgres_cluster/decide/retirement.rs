@@ -54,7 +54,7 @@ pub fn count_retiring(cluster: &ValidatedCluster, observed: &Observed) -> u32 {
 /// as a standby. The token is shown meanwhile, so no client waits for this.
 fn is_replayed_soon(observed: &Observed, end: Lsn) -> bool {
     observed.pods.iter().filter(|pod| !pod.terminating).filter_map(|pod| pod.status()).any(|status| {
-        let can_replay = status.postgres_up && status.health.replay_obstacle.is_none();
+        let can_replay = status.postgres_up && status.health.replay_blocker.is_none();
         // A status that still shows streaming is older than the primary's stop, which sends all WAL to the connected replicas.
         let has_last_wal = end <= status.received_lsn || receives(status);
         can_replay && has_last_wal && status.replayed_lsn < end

@@ -6,7 +6,7 @@ use std::time::Duration;
 use pgherd_core::{
     agent_api::{SealReport, SealRequest},
     cluster::{
-        election::Obstacle,
+        election::ElectionBlocker,
         failover::Step,
         fence::find_fence_wait_ms,
         register::{LeaseView, Term},
@@ -38,7 +38,7 @@ impl Execution<'_> {
             seen.register.every_commit_waits() && (has_begun || is_forced(self.cluster, &seen.register));
         let (mut reports, mut step) =
             self.collect_seals(SealRequest { term, replays_archive }, pods, seen, memory).await;
-        if !replays_archive && matches!(step, Step::Blocked { obstacle: Obstacle::OldData, .. }) {
+        if !replays_archive && matches!(step, Step::Blocked { blocker: ElectionBlocker::OldData, .. }) {
             (reports, step) = self.collect_seals(SealRequest { term, replays_archive: true }, pods, seen, memory).await;
         }
         let could_improve = matches!(step, Step::Blocked { .. }) || reports.iter().any(|it| it.archive.may_have_more());

@@ -141,7 +141,7 @@ impl ObservedPod {
 
     /// What to tell people about a pod that does not run.
     #[must_use]
-    pub fn obstacle(&self) -> Option<&PodProblem> {
+    pub fn blocker(&self) -> Option<&PodProblem> {
         self.problem.as_ref().or(self.failed_mount.as_ref())
     }
 

@@ -31,7 +31,7 @@ pub(super) fn add_health(input: &StatusInput<'_>, status: &InstanceStatus, membe
     MemberStatus {
         lag_seconds,
         lag_bytes: lag_bytes.flatten(),
-        blocking_pid: health.replay_obstacle.as_ref().filter(|_| is_late).and_then(|obstacle| obstacle.blocking_pid),
+        blocking_pid: health.replay_blocker.as_ref().filter(|_| is_late).and_then(|blocker| blocker.blocking_pid),
         lock_holder: find_lock_holder(status),
         checksum_failures: failures.map(to_number),
         // A restarted agent has forgotten these; the status has not.

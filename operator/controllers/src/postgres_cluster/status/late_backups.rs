@@ -19,7 +19,7 @@ use pgherd_crds::{
 use super::input::StatusInput;
 use crate::{clock::render_seconds, condition::Status};
 
-/// A Backup may name an obstacle for this long, for example while its pod waits for room on a node.
+/// A Backup may name a blocker for this long, for example while its pod waits for room on a node.
 const OBSTRUCTED_FOR: SignedDuration = SignedDuration::from_mins(1);
 /// A Backup may report no progress for this long. Its Job retries an unreachable store for 12 minutes.
 const SILENT_FOR: SignedDuration = SignedDuration::from_mins(20);

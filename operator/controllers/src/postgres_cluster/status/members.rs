@@ -69,7 +69,7 @@ fn build_silent(input: &StatusInput<'_>, pod: &ObservedPod, before: Option<&Memb
     {
         return MemberStatus { node: pod.node.clone(), ..before.clone() };
     }
-    let (phase, message) = match (pod.obstacle(), pod.ip) {
+    let (phase, message) = match (pod.blocker(), pod.ip) {
         (Some(problem), _) => (problem.reason, problem.message.clone()),
         (None, None) if pod.terminating => (Reason::Terminating, "the pod is being stopped".to_owned()),
         (None, None) => (Reason::Pending, "the pod's container does not run yet".to_owned()),

@@ -3,7 +3,7 @@
 
 use jiff::SignedDuration;
 use pgherd_core::cluster::{
-    place::{Candidate, ReturnObstacle, ReturnVerdict, count_confirming_neighbours},
+    place::{Candidate, ReturnBlocker, ReturnVerdict, count_confirming_neighbours},
     rollout::window::next_opening,
 };
 use pgherd_crds::{
@@ -63,17 +63,17 @@ pub(super) fn primary_placed(input: &StatusInput<'_>) -> Option<Draft> {
             let why = format!("spec.updates.strategy is {strategy:?}, so the switchover to {pod} is left to you");
             (Reason::PrimaryLeftElsewhere, why)
         }
-        ReturnVerdict::Wait(target, obstacle) => (Reason::ReturnPending, describe_wait(input, target, obstacle)),
+        ReturnVerdict::Wait(target, blocker) => (Reason::ReturnPending, describe_wait(input, target, blocker)),
         ReturnVerdict::Begin(Candidate { pod, .. }) => (Reason::ReturnPending, format!("it is returning to {pod}")),
     };
     Some(Draft::new(PRIMARY_PLACED, Status::False, reason, format!("{here}, which is not preferred; {why}")))
 }
 
 /// It names the length of the wait, because the time that is left would change the status in each reconcile.
-fn describe_wait(input: &StatusInput<'_>, target: &Candidate, obstacle: &ReturnObstacle) -> String {
+fn describe_wait(input: &StatusInput<'_>, target: &Candidate, blocker: &ReturnBlocker) -> String {
     let Candidate { pod, node, failures, wait_ms, .. } = target;
-    match obstacle {
-        ReturnObstacle::Streaming => {
+    match blocker {
+        ReturnBlocker::Streaming => {
             let wait = SignedDuration::from_millis(i64::try_from(*wait_ms).unwrap_or(i64::MAX));
             let cause = match failures {
                 0 => String::new(),
@@ -82,14 +82,14 @@ fn describe_wait(input: &StatusInput<'_>, target: &Candidate, obstacle: &ReturnO
             };
             format!("it returns when pgherd has seen {pod} stream for {wait:#} without a break{cause}")
         }
-        ReturnObstacle::Unfit(why) => format!("it can't return to {pod} yet: {why}"),
-        ReturnObstacle::OtherChange if input.cluster.is_stand_in => {
+        ReturnBlocker::Unfit(why) => format!("it can't return to {pod} yet: {why}"),
+        ReturnBlocker::OtherChange if input.cluster.is_stand_in => {
             format!("it returns to {pod} when the spec is valid")
         }
-        ReturnObstacle::OtherChange => {
+        ReturnBlocker::OtherChange => {
             format!("it returns to {pod} when other changes are complete: see status.changes and status.rollout")
         }
-        ReturnObstacle::Window => {
+        ReturnBlocker::Window => {
             let opens = next_opening(&input.cluster.updates.windows(), input.now.wall);
             let opens = opens.map_or_else(String::new, |at| format!(", {at}"));
             format!("it returns to {pod} in the next window of spec.updates{opens}")

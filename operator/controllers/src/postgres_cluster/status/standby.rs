@@ -47,7 +47,7 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
         known.differences = all.cloned().collect();
     }
     let stream = find_best_stream(input).filter(|_| known.phase == StandbyPhase::Following);
-    let via = stream.map(|(_, it)| if it.obstacle.is_none() { StandbyWay::Stream } else { StandbyWay::Archive });
+    let via = stream.map(|(_, it)| if it.blocker.is_none() { StandbyWay::Stream } else { StandbyWay::Archive });
     let has_demand = input.cluster.standby.as_ref().is_some_and(|standby| standby.promote.is_some());
     let still_streams = (source_lsn.is_some() && known.lag_bytes.is_some())
         || (via == Some(StandbyWay::Stream) && via == known.via && !has_demand);
@@ -77,7 +77,7 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
 pub(super) fn find_best_stream<'a>(input: &StatusInput<'a>) -> Option<(&'a str, &'a StreamReport)> {
     let pods = input.observed.pods.iter();
     let reports = pods.filter_map(|pod| Some((pod.name.as_str(), pod.status()?.follower.as_ref()?.stream.as_ref()?)));
-    reports.min_by_key(|(_, report)| (report.obstacle.is_some(), report.seconds_at_risk))
+    reports.min_by_key(|(_, report)| (report.blocker.is_some(), report.seconds_at_risk))
 }
 
 pub(super) fn list_lockouts(input: &StatusInput<'_>) -> Vec<ClientLockout> {

@@ -16,15 +16,15 @@ pub(super) fn build_way_back(cluster: &ValidatedCluster, found: &WayBack) -> Way
             needed: number(*needed),
         })
         .collect();
-    let mut obstacles = Vec::new();
+    let mut blockers = Vec::new();
     match &cluster.outside_replica {
-        None => obstacles.push("the spec has no outsideReplica, so the source could not connect".to_owned()),
+        None => blockers.push("the spec has no outsideReplica, so the source could not connect".to_owned()),
         // The promotion makes a declared role.
         Some(login)
             if found.unfit_role.as_ref() == Some(&login.role)
                 && cluster.roles.iter().all(|it| it.name != login.role) =>
         {
-            obstacles.push(format!(
+            blockers.push(format!(
                 "the role {} of spec.outsideReplica needs LOGIN, REPLICATION and a SCRAM password on the source",
                 login.role
             ));
@@ -34,7 +34,7 @@ pub(super) fn build_way_back(cluster: &ValidatedCluster, found: &WayBack) -> Way
     if !settings.is_empty() {
         let raised = settings.iter().map(|it| format!("{} from {} to {}", it.name, it.source, it.needed));
         let raised = raised.collect::<Vec<_>>().join(", ");
-        obstacles.push(format!("the source must raise {raised}, or it replays nothing as this cluster's replica"));
+        blockers.push(format!("the source must raise {raised}, or it replays nothing as this cluster's replica"));
     }
-    WayBackStatus { ready: obstacles.is_empty(), obstacles, settings }
+    WayBackStatus { ready: blockers.is_empty(), obstacles: blockers, settings }
 }

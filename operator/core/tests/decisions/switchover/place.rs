@@ -2,7 +2,7 @@
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::cluster::place::{
-    Candidate, PlaceRecord, ReturnInput, ReturnObstacle, ReturnVerdict, Streaks, count_confirming_neighbours,
+    Candidate, PlaceRecord, ReturnBlocker, ReturnInput, ReturnVerdict, Streaks, count_confirming_neighbours,
     decide_return,
 };
 
@@ -36,14 +36,14 @@ fn decide(scene: &Scene, candidates: &[Candidate], change: impl FnOnce(&mut Retu
 fn the_primary_returns_only_when_nothing_stands_in_the_way() {
     let (scene, ready, early) = (Scene::new(3, 1), candidate(2, 5 * MINUTE), candidate(1, 5 * MINUTE - 1));
     let both = [early.clone(), ready.clone()];
-    let waits = |obstacle| ReturnVerdict::Wait(ready.clone(), obstacle);
+    let waits = |blocker| ReturnVerdict::Wait(ready.clone(), blocker);
     assert_eq!(decide(&scene, &both, |_| ()), ReturnVerdict::Begin(ready.clone()));
-    assert_eq!(decide(&scene, &both[..1], |_| ()), ReturnVerdict::Wait(early, ReturnObstacle::Streaming));
+    assert_eq!(decide(&scene, &both[..1], |_| ()), ReturnVerdict::Wait(early, ReturnBlocker::Streaming));
     assert_eq!(decide(&scene, &[], |_| ()), ReturnVerdict::NoCandidate);
     assert_eq!(decide(&scene, &both, |it| it.is_chosen = true), ReturnVerdict::Chosen(ready.clone()));
     assert_eq!(decide(&scene, &both, |it| it.is_automatic = false), ReturnVerdict::LeftToUser(ready.clone()));
-    assert_eq!(decide(&scene, &both, |it| it.is_busy = true), waits(ReturnObstacle::OtherChange));
-    assert_eq!(decide(&scene, &both, |it| it.is_time = false), waits(ReturnObstacle::Window));
+    assert_eq!(decide(&scene, &both, |it| it.is_busy = true), waits(ReturnBlocker::OtherChange));
+    assert_eq!(decide(&scene, &both, |it| it.is_time = false), waits(ReturnBlocker::Window));
 }
 
 #[test]
@@ -76,7 +76,7 @@ fn a_replica_that_would_do_harm_does_not_get_the_role_back() {
         let mut scene = Scene::new(3, 1);
         scene.change(2, harm);
         let verdict = decide(&scene, &[candidate(2, 5 * MINUTE)], |_| ());
-        assert!(matches!(verdict, ReturnVerdict::Wait(_, ReturnObstacle::Unfit(_))), "{verdict:?}");
+        assert!(matches!(verdict, ReturnVerdict::Wait(_, ReturnBlocker::Unfit(_))), "{verdict:?}");
     }
 }
 

@@ -3,7 +3,7 @@
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase, Replayed, SlowPart, VolumeRoom},
     cluster::{
-        election::Obstacle,
+        election::ElectionBlocker,
         failover::Step,
         mark::Mark,
         register::{PrimaryStall, Promotion, Term, VoterSet},
@@ -19,7 +19,7 @@ use crate::example;
 const STREAMED: u64 = BEHIND;
 /// A replica that has streamed within the last minute has this position.
 const OVERDUE: u64 = STREAMED - 1_000;
-const BLOCKED: Result<String, Obstacle> = Err(Obstacle::OldData);
+const BLOCKED: Result<String, ElectionBlocker> = Err(ElectionBlocker::OldData);
 
 fn point(timeline: u32, lsn: u64) -> WalPoint {
     WalPoint { timeline: TimelineId(timeline), lsn: Lsn(lsn) }
@@ -63,7 +63,7 @@ fn a_replica_that_was_streaming_is_promoted_at_once_unless_it_exceeds_max_lag() 
     for mut case in list_stuck().into_iter().chain(list_gone()) {
         assert_eq!(case.winner(&[(1, STREAMED)]), pod(1));
         case.rules.max_lag = Some(END - STREAMED - 1);
-        assert_eq!(case.winner(&[(1, STREAMED)]), Err(Obstacle::QuorumMissing));
+        assert_eq!(case.winner(&[(1, STREAMED)]), Err(ElectionBlocker::QuorumMissing));
     }
 }
 
@@ -96,8 +96,8 @@ fn a_member_that_has_missed_a_term_waits_until_the_full_primary_has_room() {
     case.register.timeline = Some(TimelineId(4));
     // A stored mark can have no more than this.
     case.rules.last.mark = Some(Mark { term: Term(2), flushed: Some(point(4, END)), ..Mark::default() });
-    let Step::Blocked { obstacle, why, missing, .. } = case.elect(&[(1, COMPLETE)]) else { panic!("it is promoted") };
-    assert_eq!((obstacle, missing[0].pod.as_str()), (Obstacle::OldData, "c-0"));
+    let Step::Blocked { blocker, why, missing, .. } = case.elect(&[(1, COMPLETE)]) else { panic!("it is promoted") };
+    assert_eq!((blocker, missing[0].pod.as_str()), (ElectionBlocker::OldData, "c-0"));
     assert_eq!(
         why,
         "c-1 takes no writes, because it has missed a whole term of another primary. The failover waits until c-0, whose volume is \

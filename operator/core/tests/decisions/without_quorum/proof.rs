@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     cluster::{
-        election::Obstacle,
+        election::ElectionBlocker,
         failover::Step,
         former_primary::CERTAIN_LOSS_WAIT_MS,
         mark::Mark,
@@ -21,16 +21,16 @@ fn preferred(mut case: Case) -> Case {
     case
 }
 
-/// The winner with the loss that is reported, or the obstacle.
-fn outcome(step: Step) -> Result<(String, Option<u64>), Obstacle> {
+/// The winner with the loss that is reported, or the blocker.
+fn outcome(step: Step) -> Result<(String, Option<u64>), ElectionBlocker> {
     match step {
         Step::Claim { pod, possible_loss_bytes, .. } => Ok((pod, possible_loss_bytes)),
-        Step::Blocked { obstacle, .. } | Step::Stranded { obstacle, .. } => Err(obstacle),
+        Step::Blocked { blocker, .. } | Step::Stranded { blocker, .. } => Err(blocker),
         step => panic!("{step:?}"),
     }
 }
 
-fn proven(winner: &str) -> Result<(String, Option<u64>), Obstacle> {
+fn proven(winner: &str) -> Result<(String, Option<u64>), ElectionBlocker> {
     Ok((winner.to_owned(), Some(0)))
 }
 
@@ -38,8 +38,12 @@ fn proven(winner: &str) -> Result<(String, Option<u64>), Obstacle> {
 fn a_replica_that_has_all_that_the_lease_knows_is_not_proven_by_that() {
     assert_eq!(Case::silent().winner(&[(1, COMPLETE)]), pod(1));
     let case = preferred(Case::silent());
-    assert_eq!(outcome(case.elect(&[(1, COMPLETE), (2, COMPLETE)])), Err(Obstacle::QuorumMissing));
-    assert_eq!(outcome(case.decide(&case.register, None)), Err(Obstacle::QuorumMissing), "nobody is sealed in vain");
+    assert_eq!(outcome(case.elect(&[(1, COMPLETE), (2, COMPLETE)])), Err(ElectionBlocker::QuorumMissing));
+    assert_eq!(
+        outcome(case.decide(&case.register, None)),
+        Err(ElectionBlocker::QuorumMissing),
+        "nobody is sealed in vain"
+    );
 }
 
 #[test]
@@ -48,7 +52,7 @@ fn the_voters_prove_nothing_once_a_w_of_zero_is_pending() {
     case.register.quorum.acks = 1;
     assert_eq!(outcome(case.elect(&[(1, END), (2, BEHIND)])), proven("c-1"));
     case.register.pending = Some(VoterSet::default());
-    assert_eq!(outcome(case.elect(&[(1, END), (2, BEHIND)])), Err(Obstacle::QuorumMissing));
+    assert_eq!(outcome(case.elect(&[(1, END), (2, BEHIND)])), Err(ElectionBlocker::QuorumMissing));
 }
 
 #[test]
@@ -62,8 +66,8 @@ fn a_clean_stop_or_the_former_primary_proves_a_successor() {
 #[test]
 fn the_wait_for_the_former_primary_has_no_deadline_but_asks_for_a_person_after_five_minutes() {
     let after = |waited_ms| outcome(Case { waited_ms, ..preferred(Case::stopped_cleanly()) }.elect(&[(1, BEHIND)]));
-    assert_eq!(after(CERTAIN_LOSS_WAIT_MS - 1), Err(Obstacle::FormerPrimaryAwaited));
-    assert_eq!(after(u64::MAX), Err(Obstacle::QuorumMissing));
+    assert_eq!(after(CERTAIN_LOSS_WAIT_MS - 1), Err(ElectionBlocker::FormerPrimaryAwaited));
+    assert_eq!(after(u64::MAX), Err(ElectionBlocker::QuorumMissing));
 }
 
 #[test]

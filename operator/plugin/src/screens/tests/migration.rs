@@ -9,7 +9,7 @@ fn migrating(status: &Value) -> Value {
 }
 
 #[test]
-fn a_cluster_that_follows_says_so_with_its_lag_and_with_obstacles_apart_from_remarks() {
+fn a_cluster_that_follows_says_so_with_its_lag_and_with_blockers_apart_from_remarks() {
     let following = migrating(&json!({
         "phase": "Following", "lagBytes": 3 << 20, "tables": {"total": 4, "copied": 4, "compared": 3}, "hasWayBack": false,
         "differences": ["a publication stays behind", "web lacks its password"], "obstacles": ["web lacks its password"],
@@ -20,14 +20,14 @@ fn a_cluster_that_follows_says_so_with_its_lag_and_with_obstacles_apart_from_rem
         "migration   Following, 4 of 4 tables copied, 3 compared",
         "lag         3 MiB of WAL",
         "way back    none",
-        "obstacle    web lacks its password",
+        "blocker     web lacks its password",
         "remark      a publication stays behind",
         "next        kubectl pgherd move-writes old --dry-run -n prod",
     ];
     assert_eq!(lines[lines.len() - facts.len()..], facts);
     assert!(
         draw(explain, &following)
-            .ends_with(&["obstacle: web lacks its password", "remark: a publication stays behind"].map(String::from))
+            .ends_with(&["blocker: web lacks its password", "remark: a publication stays behind"].map(String::from))
     );
     let json = summary(&diagnose(&following), &style(None));
     assert_eq!((&json["state"], &json["migration"]["lagBytes"]), (&json!("following"), &json!(3 << 20)));

@@ -67,7 +67,7 @@ impl<'a> Trials<'a> {
                     "The name belongs to another object.",
                     "Delete that object, or choose another name for the cluster.",
                 );
-                self.report.add_about(Level::Obstacle, Topic::Admission, message, fix, Some(name(object)));
+                self.report.add_about(Level::Blocker, Topic::Admission, message, fix, Some(name(object)));
                 return Ok(None);
             }
             return self.api.dry_run(Write::Apply, object).await.map(Some);
@@ -149,7 +149,7 @@ fn judge(object: &Value, answer: &Answer) -> (Level, String) {
     let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
     match answer.code {
         200..300 => (Level::Fine, String::new()),
-        _ if is_of_admission(message) => (Level::Obstacle, reason),
+        _ if is_of_admission(message) => (Level::Blocker, reason),
         403 if OF_RIGHTS.iter().any(|words| message.contains(words)) => {
             (Level::Unchecked, "You lack the right to try these objects.".to_owned())
         }
@@ -158,10 +158,10 @@ fn judge(object: &Value, answer: &Answer) -> (Level, String) {
             (Level::Unchecked, "You lack the right to try these objects.".to_owned())
         }
         404 if answer.body.given("details.name").is_none() => {
-            (Level::Obstacle, format!("This Kubernetes does not know the kind {}.", object.text("kind")))
+            (Level::Blocker, format!("This Kubernetes does not know the kind {}.", object.text("kind")))
         }
         401 | 429 | 500.. => (Level::Unchecked, format!("The API server has failed: {reason}")),
-        _ => (Level::Obstacle, reason),
+        _ => (Level::Blocker, reason),
     }
 }
 
@@ -170,21 +170,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_missing_right_of_the_user_is_no_obstacle_and_a_rule_is_one_whatever_its_code() {
+    fn a_missing_right_of_the_user_is_no_blocker_and_a_rule_is_one_whatever_its_code() {
         let judge = |code, message: &str| {
             judge(&json!({"kind": "Pod"}), &Answer { code, body: json!({"message": message}), warnings: Vec::new() })
         };
         let policy = "ValidatingAdmissionPolicy 'labels' with binding 'labels' denied request: team is missing";
-        assert_eq!(
-            judge(422, &format!("pods \"shop-0\" is forbidden: {policy}")),
-            (Level::Obstacle, policy.to_owned())
-        );
+        assert_eq!(judge(422, &format!("pods \"shop-0\" is forbidden: {policy}")), (Level::Blocker, policy.to_owned()));
         for (code, message, level) in [
             (201, "", Level::Fine),
             (403, "pods is forbidden: User \"ann\" cannot create resource \"pods\"", Level::Unchecked),
-            (403, "admission webhook \"v.example\" denied the request: \"x\" cannot run", Level::Obstacle),
-            (403, "pods \"shop-0\" is forbidden: exceeded quota: team", Level::Obstacle),
-            (500, "Internal error occurred: failed calling webhook \"v.example\": refused", Level::Obstacle),
+            (403, "admission webhook \"v.example\" denied the request: \"x\" cannot run", Level::Blocker),
+            (403, "pods \"shop-0\" is forbidden: exceeded quota: team", Level::Blocker),
+            (500, "Internal error occurred: failed calling webhook \"v.example\": refused", Level::Blocker),
             (500, "etcdserver: request timed out", Level::Unchecked),
         ] {
             assert_eq!(judge(code, message).0, level, "{message}");

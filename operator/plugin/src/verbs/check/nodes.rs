@@ -21,10 +21,10 @@ pub(super) fn judge(cluster: &Cluster, nodes: &[Value], report: &mut Report) -> 
     if usable.is_empty() {
         let message = format!("None of the {} nodes is ready and accepts the instances.", nodes.len());
         let fix = "Correct spec.nodeSelector, spec.affinity and spec.tolerations, or add nodes. An autoscaler may add them by itself.";
-        report.add(Level::Obstacle, Topic::Nodes, &message, fix);
+        report.add(Level::Blocker, Topic::Nodes, &message, fix);
         return 0;
     }
-    find_obstacles(cluster, &usable, report);
+    find_blockers(cluster, &usable, report);
     find_risks(&cluster.spec, &usable, report);
     let zones = count_values(&usable, ZONE);
     let place = match zones {
@@ -47,7 +47,7 @@ fn read_count(number: Option<i32>) -> usize {
 }
 
 /// Required rules under which an instance would get no node.
-fn find_obstacles(cluster: &Cluster, usable: &[&Value], report: &mut Report) {
+fn find_blockers(cluster: &Cluster, usable: &[&Value], report: &mut Report) {
     let (instances, affinity) = (cluster.spec.instances as usize, json!(cluster.spec.affinity));
     let apart = affinity["podAntiAffinity"].items(REQUIRED);
     for term in apart.iter().filter(|term| selects_instances(term, cluster)) {
@@ -59,7 +59,7 @@ fn find_obstacles(cluster: &Cluster, usable: &[&Value], report: &mut Report) {
                 "The {instances} instances must differ in {key}, but the usable nodes have only {values} value(s) of it."
             );
             let fix = "Add nodes, lower spec.instances, or make the podAntiAffinity only preferred.";
-            report.add(Level::Obstacle, Topic::Nodes, &message, fix);
+            report.add(Level::Blocker, Topic::Nodes, &message, fix);
         }
     }
     let spread = cluster.spec.topology_spread_constraints.iter().flatten();
@@ -72,7 +72,7 @@ fn find_obstacles(cluster: &Cluster, usable: &[&Value], report: &mut Report) {
                 "The instances must be spread by {key}, but the usable nodes have only {values} value(s) of it."
             );
             let fix = "Label or add nodes, or set whenUnsatisfiable: ScheduleAnyway in spec.topologySpreadConstraints.";
-            report.add(Level::Obstacle, Topic::Nodes, &message, fix);
+            report.add(Level::Blocker, Topic::Nodes, &message, fix);
         }
     }
 }
@@ -198,10 +198,10 @@ mod tests {
                 "different zones",
             ),
             (json!({"topologySpreadConstraints": spread(ZONE)}), Level::Fine, "3 node(s), in 2 zones"),
-            (json!({"topologySpreadConstraints": spread("rack")}), Level::Obstacle, "spread by rack"),
-            (json!({"nodeSelector": {"disk": "ssd"}}), Level::Obstacle, "None of the 4"),
+            (json!({"topologySpreadConstraints": spread("rack")}), Level::Blocker, "spread by rack"),
+            (json!({"nodeSelector": {"disk": "ssd"}}), Level::Blocker, "None of the 4"),
             (json!({"affinity": only_west}), Level::Warning, "share 1 node"),
-            (json!({"affinity": apart("shop")}), Level::Obstacle, "only 2 value"),
+            (json!({"affinity": apart("shop")}), Level::Blocker, "only 2 value"),
             (json!({"affinity": apart("blog")}), Level::Fine, "3 node(s)"),
             (
                 json!({"affinity": apart("shop"), "tolerations": [{"key": "gpu", "operator": "Exists"}]}),

@@ -42,7 +42,7 @@ pub(super) async fn ask(
     };
     let Some(pod) = choose_pod(&pods, &api.namespace) else {
         report.add(
-            Level::Obstacle,
+            Level::Blocker,
             Topic::Operator,
             "No pod of pgherd's operator is ready.",
             &format!("Look for it: {FIND_OPERATOR}"),
@@ -58,7 +58,7 @@ pub(super) async fn ask(
         Ok(preview) => {
             for problem in preview.items("problems").iter().filter_map(Value::as_str) {
                 let message = format!("The operator would refuse this: {problem}");
-                report.add(Level::Obstacle, Topic::Operator, &message, "Correct the setting that the message names.");
+                report.add(Level::Blocker, Topic::Operator, &message, "Correct the setting that the message names.");
             }
             for warning in preview.items("warnings").iter().filter_map(Value::as_str) {
                 report.add(Level::Warning, Topic::Operator, warning, "Correct the setting that the message names.");

@@ -29,7 +29,7 @@ pub(super) async fn try_all(
         } else {
             let message = format!("pgherd has no kind {}.", object.text("kind"));
             let fix = format!("Write one of these kinds: {CLUSTER}, {}.", DEPENDANTS.map(|(kind, _)| kind).join(", "));
-            trials.report.add_about(Level::Obstacle, Topic::Manifest, &message, &fix, Some(name(object)));
+            trials.report.add_about(Level::Blocker, Topic::Manifest, &message, &fix, Some(name(object)));
         }
     }
     for object in manifest.list_namesakes() {
@@ -50,7 +50,7 @@ async fn try_one(trials: &mut Trials<'_>, api: &Api, object: &Value) -> Result<O
     let exists = live.code == 200 && !object.name().is_empty();
     let answer = api.dry_run(if exists { Write::ReplaceSpec } else { Write::Create }, object).await?;
     Ok(match trials.note(Topic::Manifest, &name(object), object, &answer) {
-        Level::Obstacle => None,
+        Level::Blocker => None,
         Level::Unchecked if exists => {
             let mut changed = live.body;
             changed["spec"] = object["spec"].clone();

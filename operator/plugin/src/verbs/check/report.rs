@@ -22,7 +22,8 @@ const NEVER_CHECKED: [&str; 5] = [
 #[serde(rename_all = "camelCase")]
 pub(super) enum Level {
     /// The cluster would not start, or a part of it would not work.
-    Obstacle,
+    #[serde(rename = "obstacle")]
+    Blocker,
     Unchecked,
     /// The cluster would work, with a drawback.
     Warning,
@@ -101,16 +102,16 @@ impl Report {
     }
 
     fn render(&self, width: Option<usize>) -> Vec<String> {
-        let verdict = match (self.count(Level::Obstacle), self.count(Level::Unchecked)) {
-            (0, 0) => "no obstacle was found".to_owned(),
-            (0, _) => "no obstacle was found, but not everything could be checked".to_owned(),
-            (1, _) => "1 obstacle".to_owned(),
-            (count, _) => format!("{count} obstacles"),
+        let verdict = match (self.count(Level::Blocker), self.count(Level::Unchecked)) {
+            (0, 0) => "no blocker was found".to_owned(),
+            (0, _) => "no blocker was found, but not everything could be checked".to_owned(),
+            (1, _) => "1 blocker".to_owned(),
+            (count, _) => format!("{count} blockers"),
         };
         let mut lines = wrap(&format!("{} in {}: {verdict}.", self.cluster, self.namespace), "", "", width);
         for Finding { level, message, objects, fix, .. } in &self.findings {
             let mark = match level {
-                Level::Obstacle => "! ",
+                Level::Blocker => "! ",
                 Level::Unchecked => "? ",
                 Level::Warning => "~ ",
                 Level::Fine => "  ",
@@ -126,7 +127,7 @@ impl Report {
 
 pub(super) fn decide_exit_code(reports: &[Report]) -> i32 {
     match reports.iter().flat_map(|report| &report.findings).map(|finding| finding.level).min() {
-        Some(Level::Obstacle) => NEEDS_YOU,
+        Some(Level::Blocker) => NEEDS_YOU,
         Some(Level::Unchecked) => PARTLY_CHECKED,
         Some(Level::Warning | Level::Fine) | None => DONE,
     }
@@ -157,7 +158,7 @@ mod tests {
     #[test]
     fn the_worst_finding_decides_the_exit_code_and_equal_findings_are_merged() {
         let mut reports = [Report::new("shop", "web")];
-        for (level, code) in [(Level::Fine, 0), (Level::Warning, 0), (Level::Unchecked, 8), (Level::Obstacle, 3)] {
+        for (level, code) in [(Level::Fine, 0), (Level::Warning, 0), (Level::Unchecked, 8), (Level::Blocker, 3)] {
             for object in ["Pod/a", "Job/b"] {
                 reports[0].add_about(level, Topic::Admission, "no", "ask", Some(object.to_owned()));
             }
@@ -165,7 +166,7 @@ mod tests {
         }
         assert!(
             render(&reports, None)
-                .starts_with("shop in web: 1 obstacle.\n! no\n    for: Pod/a, Job/b\n    fix: ask\n? no")
+                .starts_with("shop in web: 1 blocker.\n! no\n    for: Pod/a, Job/b\n    fix: ask\n? no")
         );
         let first = json!({"level": "obstacle", "topic": "admission", "message": "no", "objects": ["Pod/a", "Job/b"], "fix": "ask"});
         assert_eq!(build_json(&reports)["clusters"][0]["findings"][0], first);

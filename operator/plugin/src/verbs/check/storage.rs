@@ -69,7 +69,7 @@ pub(super) fn judge(uses: &[Use<'_>], classes: &[Value], zones: usize, report: &
                     [] => format!("Create a class, and name it in {}.", wanted.field),
                     _ => format!("Set {} to one of: {}.", wanted.field, known.join(", ")),
                 };
-                report.add(Level::Obstacle, Topic::Storage, &message, &fix);
+                report.add(Level::Blocker, Topic::Storage, &message, &fix);
             }
         }
     }
@@ -91,7 +91,7 @@ fn judge_class(wanted: &Use<'_>, class: &Value, zones: usize, report: &mut Repor
     match (class["allowVolumeExpansion"] == true, wanted.purpose) {
         (true, _) => add(Level::Fine, "can grow its volumes", ""),
         (false, Purpose::GrowingInstance) => {
-            add(Level::Obstacle, "can't grow its volumes, so autoGrow would not work", &choose_growing)
+            add(Level::Blocker, "can't grow its volumes, so autoGrow would not work", &choose_growing)
         }
         (false, _) => add(Level::Warning, "can't grow its volumes", &choose_growing),
     }
@@ -133,14 +133,14 @@ mod tests {
         assert_eq!(find(&json!({"autoGrow": {}}), &[], 3), []);
         assert_eq!(
             find(&json!({"storageClassName": "fast"}), &[], 1),
-            [(Level::Obstacle, "The StorageClass fast does not exist.".to_owned())]
+            [(Level::Blocker, "The StorageClass fast does not exist.".to_owned())]
         );
         let levels =
             |storage, zones| find(&storage, &[], zones).into_iter().map(|(level, _)| level).collect::<Vec<_>>();
         assert_eq!(levels(json!({"storageClassName": "kept"}), 1), [Level::Warning; 2]);
         assert_eq!(
             levels(json!({"storageClassName": "kept", "autoGrow": {}}), 2),
-            [Level::Obstacle, Level::Warning, Level::Warning]
+            [Level::Blocker, Level::Warning, Level::Warning]
         );
         let scratch = json!({"ephemeral": {"volumeClaimTemplate": {"spec": {"storageClassName": "kept"}}}});
         let found = find(&json!({}), &[json!({"kind": "Pod", "spec": {"volumes": [scratch]}})], 1);

@@ -40,12 +40,12 @@ async fn run_test(session: &Session, cluster: &Cluster, report: &mut Report) -> 
     let output = test.wait_with_output().await.map_err(failed_to_run)?;
     let Ok(tests) = serde_json::from_slice::<Vec<Value>>(&output.stdout) else {
         let message = format!("{pod} failed to test the object store: {}", describe_failure(&output));
-        report.add(Level::Obstacle, Topic::Store, &message, FIX);
+        report.add(Level::Blocker, Topic::Store, &message, FIX);
         return Ok(());
     };
     let (passed, others): (Vec<_>, Vec<_>) = tests.iter().partition(|test| test["result"] == "works");
     for test in others {
-        let (level, fix) = if test["result"] == "lacks" { (Level::Warning, "") } else { (Level::Obstacle, FIX) };
+        let (level, fix) = if test["result"] == "lacks" { (Level::Warning, "") } else { (Level::Blocker, FIX) };
         let message = format!("The object store can't {}: {}", test.text("what"), test.text("message"));
         report.add(level, Topic::Store, &message, fix);
     }

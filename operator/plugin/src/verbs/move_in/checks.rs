@@ -66,12 +66,12 @@ fn add_conversion(plan: &Plan, findings: &mut Findings) {
     findings.notes.extend(list(Verdict::Differs));
     findings.refusals.extend(list(Verdict::NeedsYou));
     if list(Verdict::NeedsYou).next().is_some() {
-        let way = "To settle the obstacles in the manifest, correct the output of --dry-run, apply it, and run this command again";
+        let way = "To settle the blockers in the manifest, correct the output of --dry-run, apply it, and run this command again";
         findings.notes.push(way.to_owned());
     }
 }
 
-/// The move raises the source's settings itself, so the obstacles of the way back are left out.
+/// The move raises the source's settings itself, so the blockers of the way back are left out.
 fn add_status(new: &Cluster, findings: &mut Findings) {
     let Findings { refusals, notes } = judge_standby(new, false);
     let of_way_back = new.standby().way_back.as_ref().map_or(&[][..], |way| &way.obstacles);

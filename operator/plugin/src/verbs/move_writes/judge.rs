@@ -74,7 +74,7 @@ pub(super) fn describe_end(name: &str, spec: &Migration, status: &MigrationStatu
     Ok(Effect { text, needs_name: status.phase.is_begun() && (!leads || status.former_server_writes.is_some()) })
 }
 
-/// A dry run can't tell which obstacles the flags would remove, or what the operator will say about a spec that it has not read.
+/// A dry run can't tell which blockers the flags would remove, or what the operator will say about a spec that it has not read.
 pub(super) fn find_dry_exit_code(call: &MoveWrites, cluster: &Cluster) -> i32 {
     match find_answer(cluster) {
         _ if call.force => DONE,

@@ -62,7 +62,7 @@ fn only_the_answer_to_this_order_ends_the_call_and_only_a_waiting_order_is_taken
         (going("the operator checks both servers"), false)
     );
     assert_eq!(judge(json!({"message": "2 of 3 tables are compared"})), (going("2 of 3 tables are compared"), true));
-    assert_eq!(judge(json!({"failing": true, "message": "an obstacle"})), (Err(5), true));
+    assert_eq!(judge(json!({"failing": true, "message": "a blocker"})), (Err(5), true));
     assert_eq!(judge(json!({"failing": true, "error": "failed"})), (Err(1), false));
     let moved = json!({"phase": "Leading", "moves": [{"to": "Here", "pauseMilliseconds": 420}]});
     assert_eq!(judge(moved), (Ok(Step::Done("the writes moved here, 0.4 s without writes".into())), false));

@@ -179,8 +179,8 @@ pub(super) fn find_old_claims<'a>(claims: &'a [Value], cluster: &str) -> Vec<&'a
 
 pub(crate) fn judge(copy: &Cluster, now: &Zoned) -> std::result::Result<Step, String> {
     // On the volumes of an earlier copy it becomes Ready with that copy's data.
-    if let Some(obstacle) = [RECOVERY_SKIPPED, STALLED].iter().find_map(|type_| copy.condition(type_, "True")) {
-        return Err(obstacle.message.clone());
+    if let Some(blocker) = [RECOVERY_SKIPPED, STALLED].iter().find_map(|type_| copy.condition(type_, "True")) {
+        return Err(blocker.message.clone());
     }
     let member = copy.status.members.first();
     Ok(match copy.condition(READY, "True") {

@@ -36,7 +36,7 @@ impl Findings {
     }
 
     pub(in crate::verbs) fn print(&self) {
-        for (label, texts) in [("Note", &self.notes), ("Obstacle", &self.refusals)] {
+        for (label, texts) in [("Note", &self.notes), ("Blocker", &self.refusals)] {
             for text in texts {
                 terminal::warn(&format!("{label}: {}.", text.trim_end_matches('.')));
             }
@@ -118,8 +118,8 @@ pub(in crate::verbs) fn judge_standby(standby: &Cluster, is_forced: bool) -> Fin
     }
     let certain = standby.standby().lockouts.iter().filter(|lockout| lockout.is_certain());
     unready.extend(certain.map(|lockout| lockout.message.clone()));
-    let obstacles = standby.standby().way_back.iter().flat_map(|way| &way.obstacles);
-    for text in standby.standby().differences.iter().chain(obstacles) {
+    let blockers = standby.standby().way_back.iter().flat_map(|way| &way.obstacles);
+    for text in standby.standby().differences.iter().chain(blockers) {
         if !unready.iter().chain(&findings.notes).any(|known| known == text) {
             findings.notes.push(text.clone());
         }
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn all_obstacles_are_named_at_once_and_none_stops_a_forced_promotion() {
+    fn all_blockers_are_named_at_once_and_none_stops_a_forced_promotion() {
         let mut blocked = set(follower(), "ReadyToTakeOver=False TakeOverBlocked", 0, "the image lacks postgis");
         let lockouts = json!([{"cause": "Password", "message": "app"}, {"cause": "MaybeTls", "message": "perhaps"}]);
         blocked["status"]["standby"]["lockouts"] = lockouts;

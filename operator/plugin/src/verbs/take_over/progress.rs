@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retirement_ends_with_its_token_or_with_its_obstacle() {
+    fn a_retirement_ends_with_its_token_or_with_its_blocker() {
         let mut retiring = set(cluster(), "Stalled=True RetirementBlocked", 0, "WAL is not archived");
         retiring["spec"]["retired"] = json!(true);
         assert_eq!(judge_retirement(typed(&retiring)).unwrap_err().exit_code(), 5);

@@ -27,7 +27,7 @@ use super::{
         plan::Plan,
         subscription::{has_subscription, subscribe},
     },
-    survey::{definitions::Depth, obstacles::refuse_obstacles},
+    survey::{blockers::refuse_blockers, definitions::Depth},
 };
 use crate::{
     base::causes::describe_chain,
@@ -110,10 +110,10 @@ async fn copy_waiting(
         return Err(MigrationError::Refused(why));
     }
     let has_failed = trial.take().is_some_and(|known| known.answer != Verdict::Works);
-    refuse_obstacles(plan, waiting).await?;
-    // The next steps can take minutes, and the status must not show a corrected obstacle meanwhile.
+    refuse_blockers(plan, waiting).await?;
+    // The next steps can take minutes, and the status must not show a corrected blocker meanwhile.
     if plan.request.was_refused && !has_failed && known.is_none() {
-        return Err(MigrationError::Waits("the obstacles are gone, and the schemas are loaded on trial".to_owned()));
+        return Err(MigrationError::Waits("the blockers are gone, and the schemas are loaded on trial".to_owned()));
     }
     let began = Instant::now();
     let attempt = async {

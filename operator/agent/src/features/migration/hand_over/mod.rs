@@ -64,7 +64,7 @@ pub(super) async fn move_writes(
     if pair.leader().is_open().await? != Some(true) {
         return Err(MigrationError::Waits(why));
     }
-    situation.obstacles.extend(Findings::of(Severity::Obstacle, [why]));
+    situation.blockers.extend(Findings::of(Severity::Blocker, [why]));
     Ok(None)
 }
 
@@ -94,7 +94,7 @@ async fn try_move(
         return Ok(None);
     }
     let (findings, schemas) = survey::before_move(pair, memory).await?;
-    situation.obstacles.extend(findings);
+    situation.blockers.extend(findings);
     if !is_forced && !situation.list_doubts().is_empty() {
         return Ok(None);
     }
@@ -192,7 +192,7 @@ pub(super) async fn rehearse(
     );
     let too_long = rehearsal::refuse_pause(pause, found.parts, pair.extra_pause());
     (situation.extra_pause, situation.is_too_slow) = (Some(pause), too_long.is_some());
-    situation.obstacles.extend(Findings::of(Severity::Obstacle, found.obstacles.into_iter().chain(too_long)));
+    situation.blockers.extend(Findings::of(Severity::Blocker, found.blockers.into_iter().chain(too_long)));
     Ok(true)
 }
 

@@ -41,7 +41,7 @@ pub(super) struct Terms<'a> {
     pub(super) standing: &'a Standing,
     pub(super) proofs: Proofs,
     pub(super) choice: Choice,
-    /// The move is forced past these obstacles.
+    /// The move is forced past these blockers.
     pub(super) overruled: Option<Vec<String>>,
 }
 

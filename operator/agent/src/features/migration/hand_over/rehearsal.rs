@@ -64,7 +64,7 @@ pub(crate) async fn rehearse(
     }
     if let Some((outcome, taken)) = Job::finish(&mut memory.job).await {
         let refuse = |why| Rehearsal {
-            obstacles: vec![format!("writes can't move, because the rehearsal has failed: {why}")],
+            blockers: vec![format!("writes can't move, because the rehearsal has failed: {why}")],
             ..Rehearsal::default()
         };
         let rehearsal = outcome.unwrap_or_else(refuse);
@@ -72,8 +72,8 @@ pub(crate) async fn rehearse(
         memory.last = Some(Remembered::new(String::new(), rehearsal, lasts));
     }
     let last = memory.last.as_ref().map(|last| last.answer.clone());
-    // An obstacle stays in the status until it is seen to be gone.
-    Ok(last.filter(|last| !is_ordered || memory.job.is_none() || !last.obstacles.is_empty()))
+    // A blocker stays in the status until it is seen to be gone.
+    Ok(last.filter(|last| !is_ordered || memory.job.is_none() || !last.blockers.is_empty()))
 }
 
 impl Work {
@@ -97,14 +97,14 @@ impl Work {
         }
         let what = "writes can't move, because these materialized views could not be filled (correct that, or list them in \
             spec.migration.leaveOut.rows)";
-        tell(&mut rehearsal.obstacles, what, &unfilled);
+        tell(&mut rehearsal.blockers, what, &unfilled);
         Ok(rehearsal)
     }
 
     async fn measure(&self) -> Result<Rehearsal, MigrationError> {
         let began = Instant::now();
         let parts = carry::copy(&self.links, &self.choice, Occasion::Rehearsal).await?;
-        Ok(Rehearsal { obstacles: Vec::new(), pause: began.elapsed(), parts })
+        Ok(Rehearsal { blockers: Vec::new(), pause: began.elapsed(), parts })
     }
 
     async fn refresh_views(&self, link: &Link, own: &Session) -> Result<(), MigrationError> {
@@ -125,7 +125,7 @@ impl Work {
     }
 }
 
-/// The obstacle if the pause would grow by `limit` or more. `parts` are all that lengthens it, with their names for people.
+/// The blocker if the pause would grow by `limit` or more. `parts` are all that lengthens it, with their names for people.
 pub(crate) fn refuse_pause(pause: Duration, mut parts: Vec<(Duration, String)>, limit: Duration) -> Option<String> {
     if pause < limit {
         return None;

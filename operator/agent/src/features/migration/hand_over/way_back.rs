@@ -111,7 +111,7 @@ pub(crate) fn is_wanted(plan: &Plan<'_>) -> bool {
 }
 
 /// A sentence if there would be no way back. It is for the time in which this cluster follows.
-pub(crate) async fn find_obstacle(
+pub(crate) async fn find_blocker(
     plan: &Plan<'_>,
     ours: &Side,
     memory: &mut Option<Remembered<Verdict>>,

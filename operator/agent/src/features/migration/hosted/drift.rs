@@ -47,7 +47,7 @@ pub(crate) async fn make_reader<'a>(plan: &'a Plan<'_>, sessions: [&Session; 2])
     Ok(plan.reader(sessions).await?.ignoring(roles))
 }
 
-/// The obstacles are the changes of the source that this cluster lacks.
+/// The blockers are the changes of the source that this cluster lacks.
 pub(crate) async fn check(pair: Pair<'_>) -> Result<(Findings, Checked<'_>), SqlError> {
     let Pair { plan, theirs, ours, .. } = pair;
     let reader = make_reader(plan, [&theirs.admin, &ours.admin]).await?;
@@ -73,7 +73,7 @@ impl Checked<'_> {
     pub(crate) async fn confirm(&self) -> Result<(), MigrationError> {
         for (name, source, before) in &self.outlines {
             let now = self.reader.read_source(source, Depth::Outline).await?;
-            if let Some(why) = describe(name, list_unequal(before, &now)).describe_obstacles() {
+            if let Some(why) = describe(name, list_unequal(before, &now)).describe_blockers() {
                 return Err(MigrationError::Refused(why));
             }
         }
@@ -87,6 +87,6 @@ fn describe<'a>(database: &str, changed: impl IntoIterator<Item = &'a str>) -> F
          change here after SET pgherd.migration_guard = off)"
     );
     let mut found = Findings::default();
-    found.name(Severity::Obstacle, &what, &Vec::from_iter(changed.into_iter().map(str::to_owned)));
+    found.name(Severity::Blocker, &what, &Vec::from_iter(changed.into_iter().map(str::to_owned)));
     found
 }

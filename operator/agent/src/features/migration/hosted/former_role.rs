@@ -32,7 +32,7 @@ pub(crate) async fn find(source: &Access, [theirs, ours]: [&Session; 2]) -> Resu
 }
 
 /// Why the role that the user has named can't stand in.
-pub(crate) async fn find_obstacle(name: &str, [theirs, ours]: [&Session; 2]) -> Result<Option<String>, SqlError> {
+pub(crate) async fn find_blocker(name: &str, [theirs, ours]: [&Session; 2]) -> Result<Option<String>, SqlError> {
     let is_superuser = "SELECT FROM pg_roles WHERE rolname = $1 AND EXISTS \
         (SELECT FROM pg_roles power WHERE power.rolsuper AND pg_has_role(pg_roles.oid, power.oid, 'MEMBER'))";
     let why = if name.starts_with("pg_") || OWN_ROLES.contains(&name) {

@@ -39,7 +39,7 @@ const NEEDED: &str = "WITH needed AS (SELECT c.oid, relowner, relnamespace, relk
       WHERE relkind IN ('r', 'p', 'S') AND nspname !~ '^(pg_|information_schema$)' AND NOT :is_left_out nspname::text \
         AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e'))";
 /// One row for each owner. Its smallest table stands for all in an attempt, because a VACUUM seldom holds that one. Forced row security is an
-/// obstacle of its own.
+/// blocker of its own.
 const OWNERS: &str = "SELECT rolname::text AS name, rolsuper, pg_has_role(relowner, 'USAGE') AS is_joined, \
       (array_agg(oid::regclass::text ORDER BY relpages, oid) FILTER (WHERE relkind = 'r' AND relpersistence = 'p'))[1] AS sample, \
       bool_and(has_table_privilege(oid, 'SELECT') AND has_schema_privilege(relnamespace, 'USAGE')) AS is_readable, \
@@ -62,7 +62,7 @@ pub(crate) struct Rights {
     of_server: BTreeSet<String>,
     of_databases: Vec<String>,
     /// What no statement can grant.
-    obstacles: Vec<String>,
+    blockers: Vec<String>,
     /// An attempt that has failed. It is told only if no missing right explains it.
     refusal: Option<String>,
 }
@@ -96,14 +96,14 @@ impl Rights {
                 self.owners.insert(owner.get("name"));
             }
         }
-        self.obstacles.extend((!of_superusers.is_empty()).then(|| {
+        self.blockers.extend((!of_superusers.is_empty()).then(|| {
             format!(
                 "in the database {name}, schemas have tables or sequences of a superuser, which the migration's login can't copy: {}. \
                  List these schemas in spec.migration.leaveOut.schemas, or give their tables another owner",
                 Vec::from_iter(of_superusers).join(", ")
             )
         }));
-        self.obstacles.extend(session.list(OF_SUPERUSER).await?.iter().map(|owner| {
+        self.blockers.extend(session.list(OF_SUPERUSER).await?.iter().map(|owner| {
             format!(
                 "in the database {name}, a superuser owns the database, so the migration's login can't close it: {owner}. Give it another \
                  owner, or leave it out of spec.migration.databases"
@@ -139,7 +139,7 @@ impl Rights {
     }
 }
 
-/// An obstacle if the database has tables that the login can publish at most. A subscription on the source would write as their owners.
+/// A blocker if the database has tables that the login can publish at most. A subscription on the source would write as their owners.
 pub(crate) async fn find_foreign_owners(session: &Session, database: &str) -> Result<Option<String>, SqlError> {
     let query = "SELECT DISTINCT quote_ident(rolname) FROM needed WHERE NOT pg_has_role(relowner, 'USAGE') ORDER BY 1";
     let owners = session.list(&render_query(query)).await?.join(", ");

@@ -33,7 +33,7 @@ const REST_FACTOR: u32 = 20;
 /// How far the proof is.
 #[derive(Default)]
 pub(super) struct Standing {
-    pub(super) obstacles: Findings,
+    pub(super) blockers: Findings,
     /// What is still being done, for people.
     pub(super) progress: Option<String>,
     /// The tables that need no further comparison before the pause.
@@ -70,7 +70,7 @@ pub(super) async fn advance(
         let progress = Some("tables that differ are copied again".to_owned());
         return Ok(Standing { progress, ground, ..Standing::default() });
     }
-    // A difference is no obstacle before pgherd has tried to correct it.
+    // A difference is no blocker before pgherd has tried to correct it.
     let awaits_repair =
         |table: &TableName| is_reading && !memory.copied_again.contains_key(table) && !memory.spared.contains(table);
     let (waiting, differing): (Vec<_>, Vec<_>) =
@@ -79,8 +79,8 @@ pub(super) async fn advance(
         let trouble = trouble.map(|why| format!(" (the last attempt has failed: {why})")).unwrap_or_default();
         format!("{compared} of {} tables are compared{trouble}", ground.tables.len())
     });
-    let obstacles = describe_obstacles(&ground, &differing, &tally.unfit);
-    Ok(Standing { obstacles, progress, compared, busy: tally.busy, ground })
+    let blockers = describe_blockers(&ground, &differing, &tally.unfit);
+    Ok(Standing { blockers, progress, compared, busy: tally.busy, ground })
 }
 
 async fn recall_ground(pair: Pair<'_>, is_ordered: bool, memory: &mut ProofMemory) -> Result<Ground, SqlError> {
@@ -148,19 +148,19 @@ async fn repair(pair: Pair<'_>, ground: &Ground, tally: &Tally, memory: &mut Pro
     Ok(has_begun)
 }
 
-fn describe_obstacles(ground: &Ground, differing: &[(TableName, String)], unfit: &[(TableName, String)]) -> Findings {
+fn describe_blockers(ground: &Ground, differing: &[(TableName, String)], unfit: &[(TableName, String)]) -> Findings {
     let explain = |tables: &[(TableName, String)]| {
         Vec::from_iter(tables.iter().map(|(table, how)| format!("{} ({how})", name_table(table))))
     };
     let mut found = Findings::default();
     let what = "writes can't move, because the publication pgherd_migration does not bring all changes of these tables to the other server \
         (drop them, add them to it on both servers and refresh the subscription, or list them in spec.migration.leaveOut.rows)";
-    found.name(Severity::Obstacle, what, &Vec::from_iter(ground.unsent.iter().map(name_table)));
+    found.name(Severity::Blocker, what, &Vec::from_iter(ground.unsent.iter().map(name_table)));
     let what = "writes can't move, because these tables differ, and a second copy is unsafe or has not helped (correct their rows, end \
         FormerServerWrites if the cluster shows it, or list them in spec.migration.leaveOut.rows)";
-    found.name(Severity::Obstacle, what, &explain(differing));
+    found.name(Severity::Blocker, what, &explain(differing));
     let what = "writes can't move, because these tables can't be compared (correct that, or list them in spec.migration.leaveOut.rows)";
-    found.name(Severity::Obstacle, what, &explain(unfit));
+    found.name(Severity::Blocker, what, &explain(unfit));
     found
 }
 

@@ -32,7 +32,7 @@ pub(super) async fn copy_again(link: &Link, names: &[&str]) -> Result<Vec<String
             Ok(true) => begun.push((*name).to_owned()),
             Ok(false) => own.execute("ROLLBACK").await?,
             Err(error) if error.refusal().is_some() && error.code() != Some(&SqlState::LOCK_NOT_AVAILABLE) => {
-                tracing::warn!(table = name, %error, "failed to copy a table again, so it stays an obstacle");
+                tracing::warn!(table = name, %error, "failed to copy a table again, so it stays a blocker");
                 own.execute("ROLLBACK").await?;
             }
             Err(error) => return Err(error),

@@ -32,7 +32,7 @@ pub(crate) async fn survey(plan: &Plan<'_>, sides: [&Side; 2], moment: Moment) -
         properties.copy(&ours.admin, &plan.declared).await?;
         lockouts = check(plan, sides, &needed).await?;
     }
-    found.extend(lockouts.describe(Severity::Obstacle));
+    found.extend(lockouts.describe(Severity::Blocker));
     // A role that is declared here is meant to work, if only with a new password.
     let declared = Vec::from_iter(left_out.iter().filter(|it| plan.declared.role(&it.here).is_some()).cloned());
     found.extend(check(plan, sides, &declared).await?.describe(Severity::Remark));
@@ -54,16 +54,16 @@ async fn check(plan: &Plan<'_>, sides: [&Side; 2], clients: &[Client]) -> Result
 
 /// What the migration's own login lacks for the move.
 async fn survey_login(plan: &Plan<'_>, theirs: &Side, moment: Moment) -> Result<Findings, MigrationError> {
-    let mut obstacles = Vec::new();
+    let mut blockers = Vec::new();
     if theirs.is_hosted && moment == Moment::BeforeMove {
         // A right may have been revoked since the copy, and without `pg_monitor` no client would be seen.
         let rights = Rights::observe(&theirs.admin, &theirs.names()).await?;
-        obstacles.extend(rights.describe(plan, &theirs.admin).await?);
+        blockers.extend(rights.describe(plan, &theirs.admin).await?);
     }
     if theirs.is_hosted && plan.options().way_back.is_some() {
         for (name, session) in &theirs.databases {
-            obstacles.extend(rights::find_foreign_owners(session, name).await?);
+            blockers.extend(rights::find_foreign_owners(session, name).await?);
         }
     }
-    Ok(Findings::of(Severity::Obstacle, obstacles))
+    Ok(Findings::of(Severity::Blocker, blockers))
 }

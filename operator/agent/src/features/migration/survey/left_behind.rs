@@ -28,7 +28,7 @@ pub(crate) async fn survey(pair: Pair<'_>) -> Result<Findings, SqlError> {
     let mut found = Findings::default();
     let what = "writes can't move, because these databases have tables and would stay behind (copy postgres with \
         spec.migration.rename.postgresDatabase, or list the databases that move in spec.migration.databases)";
-    found.name(Severity::Obstacle, what, &blocking);
+    found.name(Severity::Blocker, what, &blocking);
     found.name(
         Severity::Remark,
         "these databases stay behind (see spec.migration.databases and rename.postgresDatabase)",

@@ -1,11 +1,11 @@
-//! Reads both servers, and lists what blocks the migration and what the user should know. [`obstacles`] does so before the first copy, and
+//! Reads both servers, and lists what blocks the migration and what the user should know. [`blockers`] does so before the first copy, and
 //! [`survey`] from then on.
 
 pub(super) mod admission;
+pub(super) mod blockers;
 pub(super) mod definitions;
 mod differences;
 pub(super) mod left_behind;
-pub(super) mod obstacles;
 pub(super) mod writers;
 
 use tokio::time::Instant;
@@ -49,7 +49,7 @@ pub(super) async fn survey(pair: Pair<'_>, memory: &mut MigrationMemory) -> Find
     [clients, servers.map(remarks), schemas].into_iter().flat_map(|part| part.unwrap_or_else(describe)).collect()
 }
 
-/// Brings roles, rights and settings over once more, because no guard keeps them from changing. Returns the obstacles as they are now, and
+/// Brings roles, rights and settings over once more, because no guard keeps them from changing. Returns the blockers as they are now, and
 /// the schemas that the pause has to check again.
 pub(super) async fn before_move<'a>(
     pair: Pair<'a>,
@@ -65,7 +65,7 @@ pub(super) async fn before_move<'a>(
         schemas = Some(checked);
     }
     found.extend(survey_clients(pair, Moment::BeforeMove, memory).await?);
-    Ok((Findings::of(Severity::Obstacle, found.list(Severity::Obstacle)), schemas))
+    Ok((Findings::of(Severity::Blocker, found.list(Severity::Blocker)), schemas))
 }
 
 /// Whether clients can be kept out of the leader, can work on the follower, and can go back.
@@ -79,18 +79,18 @@ async fn survey_clients(
     if !pair.we_lead {
         found.extend(admission::survey(plan, [pair.theirs, pair.ours], moment).await?);
         // The move waits only for a way back that the user has asked for.
-        let severity = if plan.options().way_back.is_some() { Severity::Obstacle } else { Severity::Remark };
-        if severity == Severity::Obstacle && moment == Moment::BeforeMove {
+        let severity = if plan.options().way_back.is_some() { Severity::Blocker } else { Severity::Remark };
+        if severity == Severity::Blocker && moment == Moment::BeforeMove {
             memory.way_back = None;
         }
-        found.extend(Findings::of(severity, way_back::find_obstacle(plan, pair.ours, &mut memory.way_back).await?));
+        found.extend(Findings::of(severity, way_back::find_blocker(plan, pair.ours, &mut memory.way_back).await?));
     }
     Ok(found)
 }
 
 /// The findings that need a look at all tables, or into all databases.
 async fn survey_schemas(pair: Pair<'_>, memory: &mut Option<Remembered<Findings>>) -> Result<Findings, MigrationError> {
-    // A database that stays behind is an obstacle only until the user names those that move.
+    // A database that stays behind is a blocker only until the user names those that move.
     let question = format!("{} {:?} {}", pair.we_lead, pair.plan.request.databases, pair.plan.name_question());
     if let Some(known) = memory.as_ref().and_then(|known| known.recall(&question)) {
         return Ok(known.clone());
@@ -118,7 +118,7 @@ async fn catch_up(pair: Pair<'_>, moment: Moment) -> Result<Findings, MigrationE
             "writes can't move, because the database {} lacks settings that give its data its meaning (set them in spec.postgresql.parameters)",
             database.here
         );
-        found.name(Severity::Obstacle, &what, &settings::copy(agent, plan, database).await?);
+        found.name(Severity::Blocker, &what, &settings::copy(agent, plan, database).await?);
     }
     if has_revoked || moment == Moment::BeforeMove {
         let properties = Properties::observe([&theirs.admin, &ours.admin], &ours.names(), plan.translation()).await?;

@@ -7,7 +7,7 @@ use pgherd_backup::{
     store::{PutOutcome, StoreError},
     wal::Owner,
 };
-use pgherd_core::backup::resume::Obstacle;
+use pgherd_core::backup::resume::ResumeBlocker;
 use tokio::time::sleep;
 
 use crate::base::causes::describe_chain;
@@ -33,7 +33,7 @@ impl<'a> Knock<'a> {
     }
 
     /// Returns only if the owner refuses.
-    pub(super) async fn await_refusal(&mut self) -> Obstacle {
+    pub(super) async fn await_refusal(&mut self) -> ResumeBlocker {
         while !self.is_owner {
             if let Err(refusal) = self.poll().await {
                 return refusal;
@@ -43,7 +43,7 @@ impl<'a> Knock<'a> {
     }
 
     /// Returns when the owner counts as lost. Before each poll, `show` gets the time that is left if all polls succeed.
-    pub(super) async fn await_silence(&mut self, show: impl Fn(Duration)) -> Result<(), Obstacle> {
+    pub(super) async fn await_silence(&mut self, show: impl Fn(Duration)) -> Result<(), ResumeBlocker> {
         let needed = SILENT_INTERVALS * POLLS_PER_INTERVAL;
         while !self.is_owner && self.silent_polls < needed {
             show(self.interval / POLLS_PER_INTERVAL * (needed - self.silent_polls));
@@ -52,12 +52,12 @@ impl<'a> Knock<'a> {
         Ok(())
     }
 
-    async fn poll(&mut self) -> Result<(), Obstacle> {
+    async fn poll(&mut self) -> Result<(), ResumeBlocker> {
         sleep(self.interval / POLLS_PER_INTERVAL).await;
         // The count stays at zero if this poll is given up while the store hangs.
         let before = std::mem::take(&mut self.silent_polls);
         match self.observe().await {
-            Ok((_, true)) => return Err(Obstacle::InUse),
+            Ok((_, true)) => return Err(ResumeBlocker::InUse),
             Ok((PutOutcome::Exists, false)) => self.silent_polls = before + 1,
             Ok((PutOutcome::Created, false)) => {
                 tracing::warn!("the knock was deleted, so the wait for an answer begins again")

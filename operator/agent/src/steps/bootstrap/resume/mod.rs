@@ -10,7 +10,7 @@ use std::time::Duration;
 use pgherd_backup::{catalog::ClusterFolder, store::LONG_RETRY_BUDGET};
 use pgherd_core::{
     agent_api::{Phase, SourceReport, WalJudge},
-    backup::resume::Obstacle,
+    backup::resume::ResumeBlocker,
     cluster::register::Register,
 };
 use tokio_util::sync::CancellationToken;
@@ -38,8 +38,8 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
         ClusterFolder::connect(store, &config.cluster).await.map_err(|error| stall(agent, store_fails(error)))?;
     // The network may admit a new pod late, and the store may be starting too.
     let found = Box::pin(survey(&with_retries(&folder, interval * 2), &config.uid, settings, agent)).await;
-    let found = found.map_err(|obstacle| stall(agent, obstacle))?;
-    agent.board.update_resume(|resume| resume.obstacle = None);
+    let found = found.map_err(|blocker| stall(agent, blocker))?;
+    agent.board.update_resume(|resume| resume.blocker = None);
     let Some(estate) = found else { return Ok(None) };
     validate_major(&estate.plan.backup).await?;
 
@@ -55,7 +55,7 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
         );
         agent.board.set_phase(Phase::Restoring, message);
     };
-    knock.await_silence(show_wait).await.map_err(|obstacle| stall(agent, obstacle))?;
+    knock.await_silence(show_wait).await.map_err(|blocker| stall(agent, blocker))?;
 
     agent.board.set_phase(Phase::Restoring, "the database is restored; taking over its archive");
     // An error from here on costs the whole restore.
@@ -90,9 +90,9 @@ fn with_retries(folder: &ClusterFolder, budget: Duration) -> ClusterFolder {
     retrying
 }
 
-/// Shows the obstacle to the operator, and ends this attempt.
-fn stall(agent: &Agent, obstacle: Obstacle) -> StepError {
-    let why = obstacle.to_string();
-    agent.board.update_resume(|resume| resume.obstacle = Some(obstacle));
+/// Shows the blocker to the operator, and ends this attempt.
+fn stall(agent: &Agent, blocker: ResumeBlocker) -> StepError {
+    let why = blocker.to_string();
+    agent.board.update_resume(|resume| resume.blocker = Some(blocker));
     StepError::Plan { what: "the cluster does not start", why }
 }

@@ -13,7 +13,7 @@ use pgherd_core::{
     agent_api::{RecoveryTarget, ResumeConfig},
     backup::{
         record::ClusterLocation,
-        resume::{CurrentDatabase, Doubt, Findings, Obstacle, Start, decide_start, validate_history},
+        resume::{CurrentDatabase, Doubt, Findings, ResumeBlocker, Start, decide_start, validate_history},
     },
     cluster::standby::following::ArchiveOutline,
     postgres::lsn::Lsn,
@@ -41,7 +41,7 @@ pub(super) async fn survey(
     uid: &str,
     settings: &ResumeConfig,
     agent: &Agent,
-) -> Result<Option<Estate>, Obstacle> {
+) -> Result<Option<Estate>, ResumeBlocker> {
     let systems = folder.list_systems().await.map_err(store_fails)?;
     let current = folder.read_current().await.map_err(store_fails)?;
     let mut owner = None;
@@ -57,7 +57,8 @@ pub(super) async fn survey(
     let Start::Restore(current) = decide_start(settings, &found)? else { return Ok(None) };
 
     let location = folder.locate(&current.system_id);
-    let owner = owner.ok_or_else(|| Obstacle::Unrestorable(format!("{} has no {OWNER_NAME}", location.place())))?;
+    let owner =
+        owner.ok_or_else(|| ResumeBlocker::Unrestorable(format!("{} has no {OWNER_NAME}", location.place())))?;
     let look = look_at_source(&folder.store, &location, None).await.map_err(unrestorable)?;
     validate_history(&look.outline)?;
     if look.notes.has_source_left(&look.outline) {
@@ -74,7 +75,7 @@ async fn plan(
     archive: &ArchiveOutline,
     settings: &ResumeConfig,
     agent: &Agent,
-) -> Result<(ProvenRecovery, Option<Doubt>), Obstacle> {
+) -> Result<(ProvenRecovery, Option<Doubt>), ResumeBlocker> {
     let attempts = &agent.archive;
     let ask = |target| RecoveryQuestion {
         failed: attempts.damaged_backups.list(),
@@ -109,22 +110,22 @@ async fn plan(
     if let (Some(gap), RecoveryTarget::Immediate) = (&doubt, &target)
         && archive.find_absent(backup_end) > backup_end + 1
     {
-        return Err(Obstacle::Unrestorable(format!("{gap}, and the file before it can't be read")));
+        return Err(ResumeBlocker::Unrestorable(format!("{gap}, and the file before it can't be read")));
     }
     Ok((plan, doubt))
 }
 
-pub(super) fn store_fails(error: impl Error + 'static) -> Obstacle {
-    Obstacle::StoreFails(describe_chain(&error))
+pub(super) fn store_fails(error: impl Error + 'static) -> ResumeBlocker {
+    ResumeBlocker::StoreFails(describe_chain(&error))
 }
 
-fn unrestorable(error: ProofError) -> Obstacle {
+fn unrestorable(error: ProofError) -> ResumeBlocker {
     match error {
         // Its usual advice is to make a backup, which a lost cluster can't.
         ProofError::NoBackup(_) => {
-            Obstacle::Unrestorable("its cluster was lost before it had completed a backup".to_owned())
+            ResumeBlocker::Unrestorable("its cluster was lost before it had completed a backup".to_owned())
         }
         error if find_fault(&error).is_some() => store_fails(error),
-        error => Obstacle::Unrestorable(describe_chain(&error)),
+        error => ResumeBlocker::Unrestorable(describe_chain(&error)),
     }
 }

@@ -55,8 +55,8 @@ async fn judge_data(agent: &Agent, followed: &Followed, stop: &Shutdown) -> Resu
     let readiness = agent.board.status().follower.and_then(|follower| follower.readiness);
     Ok(match (judge_wal(stop, &followed.system_id, &followed.reached, end), readiness) {
         (Verdict::Met, None) => Verdict::Pending("the standby checks what its promotion would break".to_owned()),
-        (Verdict::Met, Some(found)) if !found.obstacles.is_empty() => {
-            Verdict::Refused(format!("the standby is not ready to take over: {}", found.obstacles.join(". Also, ")))
+        (Verdict::Met, Some(found)) if !found.blockers.is_empty() => {
+            Verdict::Refused(format!("the standby is not ready to take over: {}", found.blockers.join(". Also, ")))
         }
         (verdict, _) => verdict,
     })

@@ -125,7 +125,7 @@ pub(super) fn direct(agent: &Agent, followed: &Followed, has_looked: bool) {
 
 fn build_report(agent: &Agent, followed: &Followed) -> StreamReport {
     let shared = &agent.source_stream;
-    let obstacle = match &*shared.flow.borrow() {
+    let blocker = match &*shared.flow.borrow() {
         Flow::NotBegun => Some("it replays the archive first".to_owned()),
         Flow::Behind => Some("the stream has not caught up with the source".to_owned()),
         Flow::Level => None,
@@ -133,5 +133,5 @@ fn build_report(agent: &Agent, followed: &Followed) -> StreamReport {
     };
     let complete_at = shared.level_at.borrow().unwrap_or(Timestamp::MIN).max(followed.reached.time);
     let seconds = Timestamp::now().duration_since(complete_at).as_secs().max(0);
-    StreamReport { obstacle, seconds_at_risk: u32::try_from(seconds).unwrap_or(u32::MAX) }
+    StreamReport { blocker, seconds_at_risk: u32::try_from(seconds).unwrap_or(u32::MAX) }
 }

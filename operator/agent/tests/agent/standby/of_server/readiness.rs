@@ -10,10 +10,10 @@ use crate::{
     support::{Instance, takeover::wait_for},
 };
 
-/// Waits until there is one obstacle for each of these texts, and no other.
-async fn wait_obstacles(instance: &Instance, texts: &[&str]) -> Readiness {
+/// Waits until there is one blocker for each of these texts, and no other.
+async fn wait_blockers(instance: &Instance, texts: &[&str]) -> Readiness {
     let fits = |found: Readiness| {
-        found.obstacles.len() == texts.len() && found.obstacles.iter().zip(texts).all(|(it, text)| it.contains(text))
+        found.blockers.len() == texts.len() && found.blockers.iter().zip(texts).all(|(it, text)| it.contains(text))
     };
     follower(&wait_for(instance, &format!("{texts:?}"), |status| follower(status).readiness.is_some_and(fits)).await)
         .readiness
@@ -26,7 +26,7 @@ async fn each_difference_is_named_and_none_blocks() {
     let old = Debian::start();
     let site = old.standby(2).await;
     let one = site.start(0);
-    let plain = wait_obstacles(&one, &[]).await.differences;
+    let plain = wait_blockers(&one, &[]).await.differences;
     let expected =
         ["max_wal_size = ", "pg_hba.conf lies outside", "needs): mover", "no checksums", "libraries are unknown"];
     assert!(
@@ -51,7 +51,7 @@ async fn each_difference_is_named_and_none_blocks() {
     }
     old.control("restart");
     let two = site.start(1);
-    let found = wait_obstacles(&two, &[]).await.differences.join("\n");
+    let found = wait_blockers(&two, &[]).await.differences.join("\n");
     println!("{found}");
     for text in [
         "shared_preload_libraries = auto_explain",
@@ -73,7 +73,7 @@ async fn each_difference_is_named_and_none_blocks() {
 /// The source and the standby share this machine's libraries, so the source's catalogs are changed to those of another system.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn obstacles_block_a_planned_promotion_until_they_are_removed_or_accepted() {
+async fn blockers_block_a_planned_promotion_until_they_are_removed_or_accepted() {
     let old = Debian::start();
     let mut site = old.standby(1).await;
     old.sql("CREATE DATABASE abroad");
@@ -85,8 +85,8 @@ async fn obstacles_block_a_planned_promotion_until_they_are_removed_or_accepted(
     );
     let one = site.start(0);
     let found =
-        wait_obstacles(&one, &["xx_XX.UTF-8", "(version 1 on the source", "rare in postgres", "External): app"]).await;
-    assert!(!found.obstacles[1].contains("the values of"), "{found:?}");
+        wait_blockers(&one, &["xx_XX.UTF-8", "(version 1 on the source", "rare in postgres", "External): app"]).await;
+    assert!(!found.blockers[1].contains("the values of"), "{found:?}");
 
     // Now only the statistics show that the source's default collation sorts in another way.
     old.sql("DROP DATABASE abroad");
@@ -94,7 +94,7 @@ async fn obstacles_block_a_planned_promotion_until_they_are_removed_or_accepted(
         "ALTER ROLE app PASSWORD 'it''s \\ secret'; DROP EXTENSION rare; ALTER COLLATION \"und-x-icu\" REFRESH VERSION; \
          CREATE UNIQUE INDEX by_word ON words (plain); UPDATE pg_statistic SET stacoll1 = 100 WHERE starelid = 'words'::regclass",
     );
-    wait_obstacles(&one, &["differ: the values of public.words.sorted in postgres"]).await;
+    wait_blockers(&one, &["differ: the values of public.words.sorted in postgres"]).await;
     let stop = old.stop();
     site.demand(&[&one], stop.clone());
     wait_verdict(&one, |verdict| matches!(verdict, Verdict::Refused(why) if why.contains("accept-sort-order"))).await;
@@ -120,10 +120,10 @@ async fn the_superuser_and_its_database_arrive_without_another_copy() {
     run("DROP DATABASE postgres");
     let one = site.start(0);
     for statement in ["CREATE ROLE postgres SUPERUSER LOGIN", "CREATE DATABASE postgres"] {
-        wait_obstacles(&one, &[statement]).await;
+        wait_blockers(&one, &[statement]).await;
         run(statement);
     }
-    wait_obstacles(&one, &[]).await;
+    wait_blockers(&one, &[]).await;
     site.take_over(&[&one], old.stop()).await;
     one.terminate().await;
 }

@@ -57,7 +57,7 @@ async fn wait_streamed(instance: &Instance, primary: &Instance) {
     let (end, timeline) = (written(primary).await, primary.agent.board.status().history.unwrap().timeline);
     wait_for(instance, "level by the stream", |status| {
         let own = follower(status);
-        own.stream.is_some_and(|stream| stream.obstacle.is_none() && stream.seconds_at_risk == 0)
+        own.stream.is_some_and(|stream| stream.blocker.is_none() && stream.seconds_at_risk == 0)
             && own.reached.is_some_and(|reached| reached.timeline == timeline && reached.lsn >= end)
             && own.trouble.is_none()
             && status.replayed_lsn >= end
@@ -65,9 +65,9 @@ async fn wait_streamed(instance: &Instance, primary: &Instance) {
     .await;
 }
 
-async fn wait_obstacle(instance: &Instance, words: &str) {
+async fn wait_blocker(instance: &Instance, words: &str) {
     let is_told = |status: &InstanceStatus| {
-        follower(status).stream.and_then(|it| it.obstacle).is_some_and(|why| why.contains(words))
+        follower(status).stream.and_then(|it| it.blocker).is_some_and(|why| why.contains(words))
     };
     wait_for(instance, words, is_told).await;
 }
@@ -95,7 +95,7 @@ async fn the_archive_bridges_a_cut_link_and_another_ca_and_the_stream_returns_wi
     assert_eq!((row.get::<_, i64>(0), row.get::<_, i64>(1)), (0, 0), "it holds no WAL, and confirms no commit");
 
     regions.link.cut();
-    wait_obstacle(&one, "unreachable").await;
+    wait_blocker(&one, "unreachable").await;
     let needed = pgherd_backup::wal::segment_name(
         primary.agent.board.status().history.unwrap().timeline,
         written(&primary).await,
@@ -118,7 +118,7 @@ async fn the_archive_bridges_a_cut_link_and_another_ca_and_the_stream_returns_wi
     regions.north.set_key("ca.crt", &fs::read_to_string(other.join("ca.crt")).unwrap());
     regions.set_mode("verify-ca");
     regions.link.lead_to(&primary);
-    wait_obstacle(&one, "Check ca.crt").await;
+    wait_blocker(&one, "Check ca.crt").await;
     wait_write(&primary, INSERT).await;
     catch_up(&one, &primary).await;
     assert_eq!(count(&one).await, rows + 20);
@@ -173,7 +173,7 @@ async fn a_regional_switchover_keeps_its_proof_and_a_promoted_copy_is_not_follow
     west.take_over(&[&copy], demand_reached(&copy)).await;
     wait_write(&copy, "INSERT INTO public.rows VALUES (1)").await;
     regions.link.lead_to(&copy);
-    wait_obstacle(&one, "timeline 2, which the archive does not have").await;
+    wait_blocker(&one, "timeline 2, which the archive does not have").await;
     copy.terminate().await;
 
     regions.link.lead_to(&primary);

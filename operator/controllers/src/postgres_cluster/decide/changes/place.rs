@@ -9,7 +9,7 @@ mod tests;
 use std::collections::BTreeMap;
 
 use pgherd_core::cluster::{
-    place::{Candidate, PlaceRecord, ReturnInput, ReturnObstacle, ReturnVerdict, Streaks, decide_return},
+    place::{Candidate, PlaceRecord, ReturnBlocker, ReturnInput, ReturnVerdict, Streaks, decide_return},
     register::Term,
     rollout::window::is_time,
 };
@@ -45,7 +45,7 @@ impl PlannedPlace {
     /// Whether the preferred replica will have streamed for long enough within so many milliseconds.
     #[must_use]
     pub fn is_due_within(&self, ms: u64) -> bool {
-        let Some(Placement::Elsewhere(ReturnVerdict::Wait(target, ReturnObstacle::Streaming))) = &self.placement else {
+        let Some(Placement::Elsewhere(ReturnVerdict::Wait(target, ReturnBlocker::Streaming))) = &self.placement else {
             return false;
         };
         target.streamed_ms.is_some_and(|streamed_ms| streamed_ms.saturating_add(ms) >= target.wait_ms)

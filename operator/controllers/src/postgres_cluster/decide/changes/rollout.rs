@@ -172,7 +172,7 @@ impl RolloutPlanner<'_> {
         let may_restart = self.input.cluster.updates.strategy != UpdateStrategy::OnDelete;
         // A change was taken back after the StatefulSet got it, and before any pod did.
         let is_left = !self.changes_volumes() && !self.input.observed.pods.is_empty();
-        if let Some(pod) = self.find_obstacle().filter(|_| may_restart) {
+        if let Some(pod) = self.find_blocker().filter(|_| may_restart) {
             plan.action = restart(pod, Vec::new());
         } else if is_left && template.revision.is_some() && !template.gives_wanted_volumes {
             plan.action = Action::Planned(PlannedAction::ReplaceStatefulSet { uid: template.uid.clone() });

@@ -237,7 +237,7 @@ fn replicas_replay_the_last_wal_before_they_are_stopped() {
         let status = seen.pods[1].answer.as_mut().unwrap();
         (status.received_lsn, status.replayed_lsn) = (received, replayed);
         status.receiver.take_if(|_| !is_streaming);
-        status.health.replay_obstacle = is_blocked.then(Default::default);
+        status.health.replay_blocker = is_blocked.then(Default::default);
         let plan = plan(&retired(), &seen, &mut Memory::default());
         let case = format!("{received} {replayed} {is_streaming} {is_blocked}");
         assert_eq!((plan.replicas, plan.action), (kept, Action::Nothing), "{case}");

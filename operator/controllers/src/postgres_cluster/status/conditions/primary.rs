@@ -117,7 +117,7 @@ fn is_switching_over(input: &StatusInput<'_>, register: &Register) -> bool {
 /// Why clients can't write to the pod that holds the role.
 fn explain_holder(input: &StatusInput<'_>, pod: &ObservedPod, register: &Register) -> String {
     let (name, term) = (&pod.name, register.term);
-    let status = match (pod.status(), pod.obstacle()) {
+    let status = match (pod.status(), pod.blocker()) {
         (Some(status), _) => status,
         (None, Some(problem)) => return format!("{name}: {}", problem.message),
         (None, None) => return format!("{name} does not answer"),

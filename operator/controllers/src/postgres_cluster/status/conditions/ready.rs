@@ -96,7 +96,7 @@ pub(super) fn find_pod_problem(input: &StatusInput<'_>) -> Option<Why> {
         .pods
         .iter()
         .filter(|pod| pod.status().is_none())
-        .find_map(|pod| pod.obstacle().map(|problem| why(problem.reason, format!("{}: {}", pod.name, problem.message))))
+        .find_map(|pod| pod.blocker().map(|problem| why(problem.reason, format!("{}: {}", pod.name, problem.message))))
 }
 
 /// The data is lost or can't start, which explains everything else.

@@ -72,8 +72,8 @@ fn describe_stale(input: &StatusInput<'_>, status: &InstanceStatus, lag: Replica
         None => "has fallen behind by more than a minute".to_owned(),
     };
     let effect = if lag.is_withdrawn { "gets no new connections" } else { "serves old data" };
-    match &status.health.replay_obstacle {
-        Some(obstacle) => format!("{pod} {state} and {effect}. Its replay stands still: {}", obstacle.cause),
+    match &status.health.replay_blocker {
+        Some(blocker) => format!("{pod} {state} and {effect}. Its replay stands still: {}", blocker.cause),
         None => format!("{pod} {state} and {effect}"),
     }
 }

@@ -3,7 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
     agent_api::{Presence, Standing},
-    backup::resume::Obstacle,
+    backup::resume::ResumeBlocker,
 };
 use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::RESTORED_ON_CREATE};
 
@@ -17,14 +17,13 @@ use crate::{
 const NOTE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// Why the first holder neither restores nor starts empty.
-pub(super) fn find_obstacle(input: &StatusInput<'_>) -> Option<Why> {
+pub(super) fn find_blocker(input: &StatusInput<'_>) -> Option<Why> {
     let cluster = input.cluster;
     cluster.resume.as_ref()?;
-    let obstacle =
-        input.holder_status().filter(|status| status.member.is_none())?.resume.as_ref()?.obstacle.as_ref()?;
-    Some(match obstacle {
-        Obstacle::InUse => why(Reason::ArchiveInUse, obstacle.to_string()),
-        Obstacle::Doubt(doubt) => {
+    let blocker = input.holder_status().filter(|status| status.member.is_none())?.resume.as_ref()?.blocker.as_ref()?;
+    Some(match blocker {
+        ResumeBlocker::InUse => why(Reason::ArchiveInUse, blocker.to_string()),
+        ResumeBlocker::Doubt(doubt) => {
             let command = format!(
                 "kubectl annotate pgc {} -n {} --overwrite {}={}",
                 cluster.name,
@@ -34,7 +33,7 @@ pub(super) fn find_obstacle(input: &StatusInput<'_>) -> Option<Why> {
             );
             why(Reason::RestoreInDoubt, format!("{doubt}. To restore anyway, run: {command}"))
         }
-        _ => why(Reason::RestoreOnCreateBlocked, obstacle.to_string()),
+        _ => why(Reason::RestoreOnCreateBlocked, blocker.to_string()),
     })
 }
 

@@ -9,7 +9,7 @@ use pgherd_crds::{
     v1alpha1::{conditions::STALLED, postgres_cluster::RolloutPhase},
 };
 
-use super::{StatusInput, Why, empty_start::find_lasting_refusal, resume::find_obstacle, said, why};
+use super::{StatusInput, Why, empty_start::find_lasting_refusal, resume::find_blocker, said, why};
 use crate::postgres_cluster::observe::{ObservedPod, storage_class::MissingClass};
 
 /// Reasons of pods that don't pass by themselves.
@@ -34,8 +34,8 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
     {
         return Some(why(Reason::UpdateStopped, rollout.message.clone().unwrap_or_default()));
     }
-    if let Some(obstacle) = find_obstacle(input).or_else(|| find_lasting_refusal(input)) {
-        return Some(obstacle);
+    if let Some(blocker) = find_blocker(input).or_else(|| find_lasting_refusal(input)) {
+        return Some(blocker);
     }
     if let Some(fault) = find_fault_of_single_instance(input).or_else(|| find_volume_fault(input)) {
         return Some(fault);

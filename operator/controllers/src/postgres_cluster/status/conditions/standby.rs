@@ -107,7 +107,7 @@ pub(super) fn standby(input: &StatusInput<'_>) -> Draft {
         Bootstrap::Recovery { from, .. } => {
             let store = &from.cluster.store;
             let archive = format!("the archive of {} in {}", from.cluster.cluster, store.url(&store.prefix));
-            match find_best_stream(input).map(|(pod, report)| (pod, &report.obstacle)) {
+            match find_best_stream(input).map(|(pod, report)| (pod, &report.blocker)) {
                 None => format!("it follows {archive}"),
                 Some((_, None)) => format!("it streams from its source, with {archive} behind it"),
                 Some((pod, Some(why))) => format!("it follows {archive}, and does not stream. {pod}: {why}"),
@@ -121,7 +121,7 @@ pub(super) fn standby(input: &StatusInput<'_>) -> Draft {
             input.cluster.awaits_promotion.join(", ")
         ));
     }
-    let is_on_archive = find_best_stream(input).is_some_and(|(_, report)| report.obstacle.is_some());
+    let is_on_archive = find_best_stream(input).is_some_and(|(_, report)| report.blocker.is_some());
     Draft::new(STANDBY, Status::True, if is_on_archive { Reason::OnArchive } else { Reason::Following }, message)
 }
 
@@ -139,13 +139,13 @@ pub(super) fn ready_to_take_over(input: &StatusInput<'_>) -> Option<Draft> {
     input.cluster.source_server_secret.as_ref()?;
     let followers = || input.observed.pods.iter().filter_map(|pod| pod.status()?.follower.as_ref());
     if let Some(found) =
-        followers().filter_map(|follower| follower.readiness.as_ref()).find(|found| !found.obstacles.is_empty())
+        followers().filter_map(|follower| follower.readiness.as_ref()).find(|found| !found.blockers.is_empty())
     {
         return Some(Draft::new(
             READY_TO_TAKE_OVER,
             Status::False,
             Reason::TakeOverBlocked,
-            found.obstacles.join(". Also, "),
+            found.blockers.join(". Also, "),
         ));
     }
     let is_ready = |follower: &&FollowerStatus| {

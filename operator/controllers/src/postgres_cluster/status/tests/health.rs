@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use pgherd_core::agent_api::{Health, Incident, ReplayObstacle, ReplicaLag};
+use pgherd_core::agent_api::{Health, Incident, ReplayBlocker, ReplicaLag};
 use pgherd_crds::{BackupSchedule, v1alpha1::postgres_cluster::RolloutStatus};
 use serde_json::{Value, json};
 
@@ -49,7 +49,7 @@ fn a_replica_whose_replay_stands_still_is_named_with_the_blocking_process() {
     setup.health(2).lag = Some(ReplicaLag { ms: 61_000, is_behind: true, ..ReplicaLag::default() });
     assert_eq!(value(&setup.next(), "ReplicasReady"), ("False", "ReplicaBehind"));
     setup.health(2).lag.as_mut().unwrap().is_stalled = true;
-    setup.health(2).replay_obstacle = Some(ReplayObstacle { cause: "it waits for 71".into(), blocking_pid: Some(71) });
+    setup.health(2).replay_blocker = Some(ReplayBlocker { cause: "it waits for 71".into(), blocking_pid: Some(71) });
     let status = setup.next();
     assert_eq!([value(&status, "ReplicasReady"), value(&status, "Ready")], [("False", "ReplayStalled"); 2]);
     let message =

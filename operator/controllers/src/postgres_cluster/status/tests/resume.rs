@@ -3,7 +3,7 @@
 use kube::ResourceExt;
 use pgherd_core::{
     agent_api::{InstanceStatus, Presence, RestorableWindow, Standing},
-    backup::resume::{Doubt, Obstacle},
+    backup::resume::{Doubt, ResumeBlocker},
 };
 use pgherd_crds::{PostgresCluster, names::keys};
 
@@ -104,7 +104,7 @@ fn each_hibernation_waits_for_its_note_but_no_longer_than_a_minute() {
 fn a_doubt_names_the_annotation_that_answers_it_for_this_object_only() {
     let mut setup = serving();
     agent(&mut setup, 0).member = None;
-    agent(&mut setup, 0).resume.as_mut().unwrap().obstacle = Some(Obstacle::Doubt(Doubt::Resting));
+    agent(&mut setup, 0).resume.as_mut().unwrap().blocker = Some(ResumeBlocker::Doubt(Doubt::Resting));
     let status = setup.next();
     assert_eq!(value(&status, "Stalled"), ("True", "RestoreInDoubt"));
     let (_, advised) = condition(&status, "Stalled").message.rsplit_once('=').unwrap();

@@ -45,9 +45,9 @@ fn a_standby_that_follows_is_ready_shows_its_time_and_raises_no_alarm() {
 fn a_standby_with_both_ways_shows_its_best_instance_and_only_kept_commits_need_the_user() {
     let mut setup = following("{}", &Register::default());
     assert_eq!(setup.status().standby.unwrap().via, None);
-    let mut show = |pod: usize, obstacle: Option<&str>, seconds_at_risk, kept: Option<&str>| {
+    let mut show = |pod: usize, blocker: Option<&str>, seconds_at_risk, kept: Option<&str>| {
         let own = setup.observed.pods[pod].answer.as_mut().unwrap().follower.as_mut().unwrap();
-        own.stream = Some(StreamReport { obstacle: obstacle.map(str::to_owned), seconds_at_risk });
+        own.stream = Some(StreamReport { blocker: blocker.map(str::to_owned), seconds_at_risk });
         own.kept_commits = kept.map(str::to_owned);
         let status = setup.status();
         let sample = sample::build_sample(setup.input(&setup.observed), &status);
@@ -115,9 +115,9 @@ fn an_instance_that_has_replayed_all_that_it_has_fetched_claims_no_lag() {
 }
 
 #[test]
-fn a_standby_of_a_server_is_ready_to_take_over_only_when_it_is_checked_close_and_without_obstacles() {
+fn a_standby_of_a_server_is_ready_to_take_over_only_when_it_is_checked_close_and_without_blockers() {
     let spec = "{instances: 1, storage: {size: 1Gi}, bootstrap: {recovery: {from: {connectionSecretRef: {name: old}}, target: {standby: {}}}}}";
-    let with = |obstacles: Vec<String>| Some(Readiness { obstacles, ..Readiness::default() });
+    let with = |blockers: Vec<String>| Some(Readiness { blockers, ..Readiness::default() });
     for (readiness, source_lsn, expected) in [
         (with(Vec::new()), 5, "ReadyToTakeOver"),
         (with(Vec::new()), 1 << 30, "Waiting"),

@@ -16,8 +16,8 @@ pub(super) struct NewDatabase {
 }
 
 impl NewDatabase {
-    /// It gets the `wanted` name, unless that is `in_use`. `obstacle` begins the explanation then.
-    pub(super) fn plan(survey: Survey, wanted: &str, in_use: &[&str], obstacle: &str) -> Self {
+    /// It gets the `wanted` name, unless that is `in_use`. `blocker` begins the explanation then.
+    pub(super) fn plan(survey: Survey, wanted: &str, in_use: &[&str], blocker: &str) -> Self {
         let mut database = Self { name: wanted.to_owned(), explanation: None, renames: Vec::new(), survey };
         if in_use.contains(&wanted) {
             let (restored, damaged) = (name_beside(wanted, "restored", in_use), name_beside(wanted, "damaged", in_use));
@@ -25,7 +25,7 @@ impl NewDatabase {
                 |old: &str, new: &str| format!("ALTER DATABASE {} RENAME TO {};", quote_name(old), quote_name(new));
             database.renames = vec![rename(wanted, &damaged), rename(&restored, wanted)];
             database.explanation = Some(format!(
-                "{obstacle}, so the whole database is restored beside {wanted}. What was written since the accident is only in {wanted}, which stays as it is."
+                "{blocker}, so the whole database is restored beside {wanted}. What was written since the accident is only in {wanted}, which stays as it is."
             ));
             database.name = restored;
         }

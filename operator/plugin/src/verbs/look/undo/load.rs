@@ -92,11 +92,11 @@ pub(crate) async fn follow(
                 return Ok(report);
             }
             State::Loaded { differences } => return Err(refuse_differences(differences)),
-            State::Refused(obstacles) => {
+            State::Refused(blockers) => {
                 end(primary, Some(&report.wish.database)).await?;
-                let obstacles = obstacles.join(" ");
+                let blockers = blockers.join(" ");
                 return Err(Error::Refused(format!(
-                    "not everything can be loaded. {obstacles} To go on without that, add --partly."
+                    "not everything can be loaded. {blockers} To go on without that, add --partly."
                 )));
             }
             State::Failed(why) => {

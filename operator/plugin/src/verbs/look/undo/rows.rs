@@ -2,7 +2,7 @@
 //!
 //! 1. `collect.sql` finds in the copies the rows that the accident has touched, and these are staged in the running cluster.
 //! 2. `separate.sql` takes out what others wrote meanwhile. `compare.sql` makes a plan for each table, and
-//!    `obstacles.sql` marks the rows that would break a constraint.
+//!    `blockers.sql` marks the rows that would break a constraint.
 //! 3. [`verdict`] decides whether the plan is safe, and what it leaves. A dry run ends here.
 //! 4. `save.sql`, `journal.sql` and `write.sql` carry it out.
 
@@ -30,7 +30,7 @@ pub(super) const FOR_CLUSTER: &str = concat!(
     include_str!("sql/journal.sql"),
     include_str!("sql/separate.sql"),
     include_str!("sql/compare.sql"),
-    include_str!("sql/obstacles.sql"),
+    include_str!("sql/blockers.sql"),
     include_str!("sql/write.sql")
 );
 /// A refusal explains so many groups of conflicts.
@@ -105,9 +105,9 @@ impl Repairs {
             (transfer.progress)(&format!("comparing the rows of {}", repair.name()))?;
             surveys.push(transfer.into.call("compare", repair).await?);
         }
-        // Without a merge, the first obstacle already ends the undo.
+        // Without a merge, the first blocker already ends the undo.
         let merges = self.tables.iter().any(|repair| repair.damage.merges);
-        while transfer.into.call::<i64>("find_obstacles", &self.tables).await? > 0 && merges {
+        while transfer.into.call::<i64>("find_blockers", &self.tables).await? > 0 && merges {
             (transfer.progress)("finding the rows that depend on rows that can't come back")?;
         }
         let (mut outcome, mut conflicts) = (Outcome::default(), Vec::new());

@@ -156,7 +156,7 @@ async fn inspect(session: &Session, cluster: &Cluster, database: &str) -> Result
     session.api.require("create", EXEC, pod).await?;
     let present = Present::inspect(&Instance { session, pod }, database).await?;
     for replica in list_replicas(cluster).filter(|member| member.phase == Known(Reason::Replica)) {
-        present.refuse_obstacles(&Instance { session, pod: &replica.pod }).await?;
+        present.refuse_blockers(&Instance { session, pod: &replica.pod }).await?;
     }
     Ok(present)
 }

@@ -109,7 +109,7 @@ impl TakeBack {
             sources.push(source);
         }
         // A row that stays can keep further rows from going back.
-        while into.call::<i64>("find_obstacles", &sources).await? > 0 {}
+        while into.call::<i64>("find_blockers", &sources).await? > 0 {}
         let mut tables = Vec::new();
         for source in &mut sources {
             let counts: Counts = into.call("count_take_back", source).await?;

@@ -114,14 +114,14 @@ enum State {
     Skipped,
 }
 
-/// The rows of the plan that have one state and one obstacle.
+/// The rows of the plan that have one state and one blocker.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Tally {
     state: State,
     /// Why the state's action is impossible, as a clause.
-    obstacle: Option<String>,
-    /// The obstacle is another row with the same key.
+    blocker: Option<String>,
+    /// The blocker is another row with the same key.
     is_taken: bool,
     rows: i64,
     /// Those of the first few rows.
@@ -164,7 +164,7 @@ pub(super) struct Verdict {
     pub saves: bool,
 }
 
-/// Rows that have an obstacle.
+/// Rows that have a blocker.
 #[derive(Debug)]
 pub(super) struct Conflict {
     pub sentence: String,
@@ -175,7 +175,7 @@ pub(super) fn decide(table: &str, damage: Damage, survey: &Survey, tallies: &[Ta
     if let Some(why) = find_refusal(table, damage, survey, tallies) {
         return Err(Error::Refused(why));
     }
-    let done = |states: &[State]| sum(tallies, states, |tally| tally.obstacle.is_none());
+    let done = |states: &[State]| sum(tallies, states, |tally| tally.blocker.is_none());
     let counts = Counts {
         inserted: done(&[State::Insert]),
         reverted: done(&[State::Revert, State::Merge]),
@@ -212,7 +212,7 @@ pub(super) fn decide(table: &str, damage: Damage, survey: &Survey, tallies: &[Ta
             count_rows(survey.stale)
         ));
     }
-    let held_back = sum(tallies, &[State::Insert, State::Revert, State::Merge], |tally| tally.obstacle.is_some());
+    let held_back = sum(tallies, &[State::Insert, State::Revert, State::Merge], |tally| tally.blocker.is_some());
     let can_merge = !damage.merges && held_back + untraced + done(&[State::Added, State::Changed]) > 0;
     let to_save =
         held_back + done(&[State::Replaced, State::Remove, State::Changed, State::Overwritten, State::Contested]);

@@ -26,7 +26,7 @@ struct Needed {
 }
 
 impl Rights {
-    /// The obstacles. There are none if the login lacks nothing.
+    /// The blockers. There are none if the login lacks nothing.
     pub(crate) async fn describe(mut self, plan: &Plan<'_>, admin: &Session) -> Result<Vec<String>, SqlError> {
         let row = admin.one(LOGIN, &[]).await?;
         let (login, may_grant, dump): (&str, bool, _) = (row.get(0), row.get(1), dump::advise(plan));
@@ -41,11 +41,11 @@ impl Rights {
         if needed.iter().any(|role| role.is_administrator) {
             needed.retain(|role| !is_of_vendor(&role.name) || !self.owners.contains(&role.name));
         }
-        let mut obstacles =
-            Vec::from_iter(self.obstacles.iter().map(|it| format!("{it}. Otherwise only a dump can work {dump}")));
+        let mut blockers =
+            Vec::from_iter(self.blockers.iter().map(|it| format!("{it}. Otherwise only a dump can work {dump}")));
         for Needed { name, grant, brings_iam, .. } in needed {
             if brings_iam {
-                obstacles.push(format!(
+                blockers.push(format!(
                     "the login {login} would have to be a member of {name}, but that role is a member of rds_iam, so the login's password \
                      would no longer work: give the database and the tables of {name} to an owner that is no member of rds_iam"
                 ));
@@ -58,20 +58,20 @@ impl Rights {
             refused.extend(attempt(admin, statement).await?.map(|why| format!("{statement} ({why})")));
         }
         if !refused.is_empty() {
-            obstacles.push(format!(
+            blockers.push(format!(
                 "the login {login} lacks rights on the source, which refuses to grant them: {}. Unless another role may grant them, \
                  only a dump can work {dump}",
                 refused.join("; ")
             ));
         } else if let Some(statements) = self.render_statements() {
-            obstacles.push(format!(
+            blockers.push(format!(
                 "the login {login} is no superuser, and lacks rights on the source. If the service refuses to grant them, only a dump can \
                  work {dump}.{statements}"
             ));
-        } else if let Some(why) = self.refusal.filter(|_| obstacles.is_empty()) {
-            obstacles.push(format!("{why}. Unless you can change that, only a dump can work {dump}"));
+        } else if let Some(why) = self.refusal.filter(|_| blockers.is_empty()) {
+            blockers.push(format!("{why}. Unless you can change that, only a dump can work {dump}"));
         }
-        Ok(obstacles)
+        Ok(blockers)
     }
 
     async fn observe_needed(&self, admin: &Session) -> Result<Vec<Needed>, SqlError> {

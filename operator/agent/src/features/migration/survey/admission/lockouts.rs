@@ -100,7 +100,7 @@ impl Lockouts {
         for (severity, (cause, roles)) in certain.chain(possible) {
             let (fault, remedy) = cause.words();
             let what = match severity {
-                Severity::Obstacle => format!(
+                Severity::Blocker => format!(
                     "writes can't move, because these roles are in use and {fault} ({remedy}, or list them in \
                      spec.migration.leaveOut.logins)"
                 ),

@@ -38,7 +38,7 @@ const NO_CHECKSUMS: &str = "SELECT WHERE current_setting('data_checksums') = 'of
 pub(super) async fn check(agent: &Agent, session: &Session, found: &mut Readiness) -> Result<(), SqlError> {
     check_databases(agent, session, found).await?;
     let what = "roles whose passwords would be replaced (declare each in spec.roles, with passwordSecretRef or passwordPolicy: External)";
-    tell(&mut found.obstacles, what, &list_replaced_passwords(agent, session).await?);
+    tell(&mut found.blockers, what, &list_replaced_passwords(agent, session).await?);
     for (what, query) in DIFFERENCES {
         tell(
             &mut found.differences,
@@ -83,10 +83,10 @@ async fn check_databases(agent: &Agent, session: &Session, found: &mut Readiness
             },
         }
     }
-    tell(&mut found.obstacles, "databases that don't work in this image", &unusable);
+    tell(&mut found.blockers, "databases that don't work in this image", &unusable);
     report_sort_orders(agent, &orders, found);
     let what = "extensions that the image lacks (add them with spec.image or spec.postgresql.extensionImages, or drop them on the source)";
-    tell(&mut found.obstacles, what, &extensions);
+    tell(&mut found.blockers, what, &extensions);
     tell(&mut found.differences, "unlogged tables and sequences, which begin empty", &unlogged);
     Ok(())
 }
@@ -105,7 +105,7 @@ fn report_sort_orders(agent: &Agent, orders: &[String], found: &mut Readiness) {
          operating system, or spec.migration. To have the promotion rebuild them, which makes it longer, annotate the cluster with \
          pgherd.dev/accept-sort-order={system_id}. These differ"
     );
-    tell(&mut found.obstacles, &what, orders);
+    tell(&mut found.blockers, &what, orders);
 }
 
 async fn list_replaced_passwords(agent: &Agent, session: &Session) -> Result<Vec<String>, SqlError> {

@@ -67,7 +67,7 @@ async fn check(agent: &Agent) -> Result<Readiness, StepError> {
                 "pgherd needs the superuser postgres and the database postgres: {}",
                 explain_refusal(&error, said)
             );
-            return Ok(Readiness { obstacles: vec![why + &remedy.unwrap_or_default()], ..Readiness::default() });
+            return Ok(Readiness { blockers: vec![why + &remedy.unwrap_or_default()], ..Readiness::default() });
         }
     };
     let source = SourceFiles::read_kept(&agent.layout.pgdata)?;
@@ -78,10 +78,10 @@ async fn check(agent: &Agent) -> Result<Readiness, StepError> {
     Ok(found)
 }
 
-/// Keeps the last findings for the status of the promoted cluster. A forced promotion has passed over the obstacles.
+/// Keeps the last findings for the status of the promoted cluster. A forced promotion has passed over the blockers.
 pub(in crate::steps::standby) fn add_findings(agent: &Agent, differences: &mut Vec<String>) {
     let found = agent.board.status().follower.and_then(|follower| follower.readiness).unwrap_or_default();
-    for finding in found.obstacles.into_iter().chain(found.differences) {
+    for finding in found.blockers.into_iter().chain(found.differences) {
         if !differences.contains(&finding) && finding != settings::KEEPS_NO_WAL {
             differences.push(finding);
         }

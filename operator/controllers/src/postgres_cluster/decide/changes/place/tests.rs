@@ -1,7 +1,7 @@
 //! The preference over reconciles made by hand. shop-0 is the primary, and the node of shop-2 is preferred.
 
 use pgherd_core::cluster::{
-    place::ReturnObstacle,
+    place::ReturnBlocker,
     register::{FailoverKind, FailoverNote},
     transitions::register_handed_over,
 };
@@ -158,7 +158,7 @@ fn the_updates_of_the_spec_and_an_invalid_spec_hold_the_return_back() {
     let mut invalid = Scene::new("");
     invalid.cluster.is_stand_in = true;
     let closed = Scene::new("updates: {windows: [{schedule: 0 2 1 1 *, duration: 1h}]}");
-    for (mut scene, expected) in [(invalid, ReturnObstacle::OtherChange), (closed, ReturnObstacle::Window)] {
+    for (mut scene, expected) in [(invalid, ReturnBlocker::OtherChange), (closed, ReturnBlocker::Window)] {
         assert_eq!(scene.await_return(), None);
         let placement = scene.placement(|_| ());
         assert!(

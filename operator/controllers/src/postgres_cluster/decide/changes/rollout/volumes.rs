@@ -58,7 +58,7 @@ impl RolloutPlanner<'_> {
 
     /// A pod that restarts out of turn and keeps its claims, because the rollout may be waiting for it: it can't run with its template, or
     /// it keeps the StatefulSet from making a pod that clients wait for.
-    pub(super) fn find_obstacle(&self) -> Option<&ObservedPod> {
+    pub(super) fn find_blocker(&self) -> Option<&ObservedPod> {
         let observed = self.input.observed;
         if !self.changes_volumes() {
             return None;

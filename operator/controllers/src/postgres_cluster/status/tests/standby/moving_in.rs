@@ -59,7 +59,7 @@ fn the_way_back_names_what_is_missing_and_is_a_difference_only_if_it_is_wanted()
     let low = WayBack { low_settings: [("max_wal_senders".into(), (10, 20))].into(), unfit_role: None };
     let unfit = WayBack { unfit_role: Some("mover".into()), ..WayBack::default() };
     let declared = format!("{OUTSIDE}, roles: [{{name: mover, replication: true}}]");
-    for (fields, found, obstacles, differences) in [
+    for (fields, found, blockers, differences) in [
         (OUTSIDE, WayBack::default(), &[][..], 0),
         (OUTSIDE, low.clone(), &["max_wal_senders from 10 to 20"], 1),
         ("", low, &["no outsideReplica", "max_wal_senders"], 0),
@@ -68,8 +68,8 @@ fn the_way_back_names_what_is_missing_and_is_a_difference_only_if_it_is_wanted()
     ] {
         let standby = checked(fields, found).status().standby.unwrap();
         let way = standby.way_back.unwrap();
-        assert_eq!((way.ready, way.obstacles.len()), (obstacles.is_empty(), obstacles.len()), "{way:?}");
-        assert!(way.obstacles.iter().zip(obstacles).all(|(it, words)| it.contains(words)), "{way:?}");
+        assert_eq!((way.ready, way.obstacles.len()), (blockers.is_empty(), blockers.len()), "{way:?}");
+        assert!(way.obstacles.iter().zip(blockers).all(|(it, words)| it.contains(words)), "{way:?}");
         assert_eq!(standby.differences.len(), differences);
     }
 }

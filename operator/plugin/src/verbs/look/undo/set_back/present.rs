@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-const OBSTACLES: &str = include_str!("obstacles.sql");
+const BLOCKERS: &str = include_str!("blockers.sql");
 /// The owner of a database can create a schema with that name too.
 const IS_MIGRATING: &str = "SELECT to_jsonb(EXISTS (SELECT FROM pg_namespace JOIN pg_roles r ON r.oid = nspowner \
     WHERE nspname = 'pgherd_migration' AND rolsuper))";
@@ -64,9 +64,9 @@ pub(crate) struct Present {
     names_in_use: Vec<String>,
 }
 
-/// The answer of `obstacles.sql`.
+/// The answer of `blockers.sql`.
 #[derive(Deserialize)]
-struct Obstacles {
+struct Blockers {
     slots: Vec<String>,
     subscriptions: Vec<String>,
     prepared: Vec<String>,
@@ -90,7 +90,7 @@ impl Present {
             )));
         }
         let present = Self { name: name.to_owned(), oid, properties, names_in_use };
-        present.refuse_obstacles(primary).await?;
+        present.refuse_blockers(primary).await?;
         Ok(present)
     }
 
@@ -100,25 +100,25 @@ impl Present {
     }
 
     /// A replica can have slots of its own.
-    pub(super) async fn refuse_obstacles(&self, server: &impl Server) -> Result<()> {
+    pub(super) async fn refuse_blockers(&self, server: &impl Server) -> Result<()> {
         self.judge(&ask(server, "postgres", &self.build_question(), &[]).await?, server.name())
     }
 
     /// The same inside the transaction of the swap.
-    pub(super) async fn refuse_new_obstacles(&self, swap: &mut Transaction) -> Result<()> {
+    pub(super) async fn refuse_new_blockers(&self, swap: &mut Transaction) -> Result<()> {
         self.judge(&swap.ask(&self.build_question()).await?, "the primary")
     }
 
     fn build_question(&self) -> String {
-        format!("\\set oid {}\n{OBSTACLES}", self.oid)
+        format!("\\set oid {}\n{BLOCKERS}", self.oid)
     }
 
     /// All of these belong to the database's OID, so they would silently stay with the replaced database.
-    fn judge(&self, obstacles: &Obstacles, server: &str) -> Result<()> {
+    fn judge(&self, blockers: &Blockers, server: &str) -> Result<()> {
         let kinds = [
-            (&obstacles.slots, "replication slots", "Drop them first. Their consumers must begin anew afterwards."),
-            (&obstacles.subscriptions, "subscriptions", "Drop them first, and create them again afterwards."),
-            (&obstacles.prepared, "prepared transactions", "Commit them or roll them back first."),
+            (&blockers.slots, "replication slots", "Drop them first. Their consumers must begin anew afterwards."),
+            (&blockers.subscriptions, "subscriptions", "Drop them first, and create them again afterwards."),
+            (&blockers.prepared, "prepared transactions", "Commit them or roll them back first."),
         ];
         match kinds.into_iter().find(|(names, ..)| !names.is_empty()) {
             Some((names, kind, advice)) => Err(Error::Refused(format!(

@@ -29,14 +29,14 @@ pub(crate) async fn swap_names(rescue: &Rescue<'_, impl Host>, loaded: &mut Repo
     swap.execute(&format!("ALTER DATABASE {ready} {}", loaded.opening)).await?;
     let keep_closed = include_str!("keep_closed.sql");
     swap.execute(&format!("\\set oid {oid}\n\\set ready {ready}\n\\set group {LOCAL_GROUP}\n{keep_closed}")).await?;
-    present.refuse_new_obstacles(swap).await?;
+    present.refuse_new_blockers(swap).await?;
     if find_oid(swap, &present.name).await? != Some(oid) {
         return Err(Error::Refused(format!("somebody has renamed or dropped {} meanwhile.", present.name)));
     }
     let ended = renamer.rename(&present.name, &present.name_replaced()).await?;
     let mut swap = renamer.swap;
     // Only now is nobody left who could add one.
-    present.refuse_new_obstacles(&mut swap).await?;
+    present.refuse_new_blockers(&mut swap).await?;
     // A client that is waiting to log in to the old database would be told that it does not exist. It is ended like the others instead.
     let end_waiting = format!(
         "DO $$ BEGIN PERFORM pg_terminate_backend(pid) FROM pg_locks WHERE (classid, objid) = ('pg_database'::regclass, {oid}) AND NOT granted; END $$"

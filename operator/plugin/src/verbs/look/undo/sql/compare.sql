@@ -133,7 +133,7 @@ DECLARE
   survey jsonb := '{}';
   may_have_new_keys bool;
 BEGIN
-  CALL pgherd_rescue.create_scratch(plan, 'pgherd_state text, pgherd_obstacle text, pgherd_place tid' || pgherd_rescue.append_columns(source, ', %s text'));
+  CALL pgherd_rescue.create_scratch(plan, 'pgherd_state text, pgherd_blocker text, pgherd_place tid' || pgherd_rescue.append_columns(source, ', %s text'));
   EXECUTE format('ANALYZE %s, %s', stage, later);
   source := pgherd_rescue.add_take_backs(source);
   IF source ->> 'method' = 'Difference' AND pgherd_rescue.is_keyless_delete(source) THEN
@@ -160,7 +160,7 @@ BEGIN
   IF is_traced OR may_have_new_keys OR (source -> 'inserted')::bigint > 0 THEN
     CALL pgherd_rescue.plan_added_rows(source, scratch, is_traced);
   END IF;
-  EXECUTE format($q$UPDATE %s SET pgherd_state = 'Insert', pgherd_obstacle = $1 WHERE pgherd_state = 'Taken'$q$, plan) USING pgherd_rescue.describe_taken();
+  EXECUTE format($q$UPDATE %s SET pgherd_state = 'Insert', pgherd_blocker = $1 WHERE pgherd_state = 'Taken'$q$, plan) USING pgherd_rescue.describe_taken();
   -- If the numbers don't add up, others may have inserted the rows that look added, and the accident has only updated them.
   IF is_contested AND is_traced AND NOT (source -> 'isEmptied')::bool AND (survey -> 'appeared')::bigint - (survey -> 'vanished')::bigint
     > (source -> 'inserted')::bigint - (source -> 'deleted')::bigint - (source -> 'moved')::bigint
@@ -183,11 +183,11 @@ DECLARE
   names text[] := (pgherd_rescue.find_key(source)).names;
 BEGIN
   EXECUTE format(
-    $q$SELECT coalesce(jsonb_agg(jsonb_build_object('state', state, 'obstacle', obstacle, 'isTaken', obstacle IS NOT DISTINCT FROM $2, 'rows', rows, 'keys', ARRAY(
+    $q$SELECT coalesce(jsonb_agg(jsonb_build_object('state', state, 'blocker', blocker, 'isTaken', blocker IS NOT DISTINCT FROM $2, 'rows', rows, 'keys', ARRAY(
       SELECT format('(%%s)=%%s', $1, left(%2$s, 60)) FROM %1$s
-      WHERE $1 IS NOT NULL AND pgherd_state = groups.state AND pgherd_obstacle IS NOT DISTINCT FROM groups.obstacle LIMIT 3
-    )) ORDER BY state, obstacle), '[]')
-    FROM (SELECT pgherd_state, pgherd_obstacle, count(*) FROM %1$s GROUP BY 1, 2) groups (state, obstacle, rows)$q$,
+      WHERE $1 IS NOT NULL AND pgherd_state = groups.state AND pgherd_blocker IS NOT DISTINCT FROM groups.blocker LIMIT 3
+    )) ORDER BY state, blocker), '[]')
+    FROM (SELECT pgherd_state, pgherd_blocker, count(*) FROM %1$s GROUP BY 1, 2) groups (state, blocker, rows)$q$,
     pgherd_rescue.name_plan(source), pgherd_rescue.build_key_text(source)
   ) INTO tallies USING array_to_string(names, ','), pgherd_rescue.describe_taken();
 END $$;

@@ -25,7 +25,7 @@ CREATE FUNCTION pgherd_rescue.write_journal(source jsonb) RETURNS void LANGUAGE 
 BEGIN
   EXECUTE format(
     $q$INSERT INTO %s SELECT $1, $2, * FROM (
-      SELECT 'inserted', %s, %s FROM %s WHERE pgherd_state = 'Insert' AND pgherd_obstacle IS NULL
+      SELECT 'inserted', %s, %s FROM %s WHERE pgherd_state = 'Insert' AND pgherd_blocker IS NULL
       UNION ALL SELECT CASE pgherd_reason WHEN 'before the undo' THEN 'reverted' WHEN 'before the merge' THEN 'merged' ELSE 'left' END,
         pgherd_key, pgherd_digest
       FROM %s WHERE pgherd_reason <> 'removed'
@@ -118,7 +118,7 @@ BEGIN
   WHEN 'Unrecorded' THEN
     -- A merge without a record has saved the rows that it could not insert.
     EXECUTE format(
-      $q$UPDATE %s SET pgherd_state = 'Skipped', pgherd_obstacle = NULL WHERE ctid IN (
+      $q$UPDATE %s SET pgherd_state = 'Skipped', pgherd_blocker = NULL WHERE ctid IN (
         SELECT pgherd_row FROM %s planned WHERE pgherd_state = 'Insert' %s
       )$q$, plan, rows, CASE WHEN saved IS NOT NULL THEN format(
         $q$AND NOT EXISTS (SELECT FROM %s saved WHERE saved.pgherd_reason = 'not restored' AND saved.pgherd_key = planned.pgherd_key)$q$, saved

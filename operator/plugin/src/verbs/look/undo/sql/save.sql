@@ -64,14 +64,14 @@ CREATE FUNCTION pgherd_rescue.build_rows_to_save(source jsonb) RETURNS text RETU
   $q$(
     SELECT * FROM (
       SELECT CASE
-        WHEN pgherd_state = 'Insert' AND pgherd_obstacle IS NOT NULL THEN 'not restored'
-        WHEN pgherd_state = 'Remove' THEN CASE WHEN pgherd_obstacle IS NULL THEN 'removed' END
+        WHEN pgherd_state = 'Insert' AND pgherd_blocker IS NOT NULL THEN 'not restored'
+        WHEN pgherd_state = 'Remove' THEN CASE WHEN pgherd_blocker IS NULL THEN 'removed' END
         WHEN pgherd_state = 'Replaced' THEN CASE pgherd_action WHEN 'Merge' THEN 'before the merge' WHEN 'Revert' THEN 'before the undo' END
-        WHEN pgherd_state IN ('Changed', 'Overwritten', 'Contested') OR pgherd_obstacle IS NOT NULL THEN 'not repaired'
+        WHEN pgherd_state IN ('Changed', 'Overwritten', 'Contested') OR pgherd_blocker IS NOT NULL THEN 'not repaired'
       END AS pgherd_reason, %1$s AS pgherd_key, *
       FROM %2$s LEFT JOIN (
         SELECT pgherd_place, pgherd_state AS pgherd_action, %3$s AS pgherd_digest FROM %2$s
-        WHERE pgherd_state IN ('Revert', 'Merge') AND pgherd_obstacle IS NULL
+        WHERE pgherd_state IN ('Revert', 'Merge') AND pgherd_blocker IS NULL
       ) written USING (pgherd_place)
     ) plan WHERE plan.pgherd_reason IS NOT NULL
   ) saved$q$,

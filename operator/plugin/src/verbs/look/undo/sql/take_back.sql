@@ -1,4 +1,4 @@
--- Plans the reverse of an undo from its journal and its saved rows. obstacles.sql and write.sql then treat that plan as any other.
+-- Plans the reverse of an undo from its journal and its saved rows. blockers.sql and write.sql then treat that plan as any other.
 -- It has only the rows that are still exactly as the undo wrote them, so it reverses no later write.
 
 -- Completes a source of the record.
@@ -24,7 +24,7 @@ DECLARE
   writers bigint[];
 BEGIN
   CALL pgherd_rescue.create_scratch(stage, 'pgherd_state text, pgherd_entry tid, pgherd_digest text' || columns);
-  CALL pgherd_rescue.create_scratch(plan, 'pgherd_state text, pgherd_obstacle text, pgherd_place tid, pgherd_entry tid' || columns);
+  CALL pgherd_rescue.create_scratch(plan, 'pgherd_state text, pgherd_blocker text, pgherd_place tid, pgherd_entry tid' || columns);
   EXECUTE format(
     $q$INSERT INTO %s SELECT 'Remove', place, digest FROM %s WHERE undo = $1 AND action = 'inserted'$q$, stage, pgherd_rescue.build_entries(source)
   ) USING undo;
@@ -65,11 +65,11 @@ CREATE FUNCTION pgherd_rescue.count_take_back(source jsonb, OUT counts jsonb) LA
 BEGIN
   EXECUTE format(
     $q$SELECT jsonb_build_object(
-      'inserted', count(*) FILTER (WHERE pgherd_state = 'Insert' AND pgherd_obstacle IS NULL),
-      'reverted', count(*) FILTER (WHERE pgherd_state = 'Revert' AND pgherd_obstacle IS NULL),
-      'removed', count(*) FILTER (WHERE pgherd_state = 'Remove' AND pgherd_obstacle IS NULL),
+      'inserted', count(*) FILTER (WHERE pgherd_state = 'Insert' AND pgherd_blocker IS NULL),
+      'reverted', count(*) FILTER (WHERE pgherd_state = 'Revert' AND pgherd_blocker IS NULL),
+      'removed', count(*) FILTER (WHERE pgherd_state = 'Remove' AND pgherd_blocker IS NULL),
       'changedSince', (SELECT count(*) FROM %s WHERE undo = $1 AND action IN ('inserted', 'reverted', 'merged'))
-        + count(*) FILTER (WHERE pgherd_state = 'Insert') - count(*) FILTER (WHERE pgherd_obstacle IS NULL)
+        + count(*) FILTER (WHERE pgherd_state = 'Insert') - count(*) FILTER (WHERE pgherd_blocker IS NULL)
     ) FROM %s$q$, pgherd_rescue.build_entries(source), pgherd_rescue.name_plan(source)
   ) INTO counts USING (source -> 'undo')::int;
 END $$;
@@ -79,7 +79,7 @@ CREATE FUNCTION pgherd_rescue.record_taken_rows(source jsonb) RETURNS void LANGU
 DECLARE
   journal text := pgherd_rescue.open_journal(source);
   saved regclass := pgherd_rescue.find_saved(source);
-  entries text := format('SELECT pgherd_entry FROM %s WHERE pgherd_obstacle IS NULL AND pgherd_state', pgherd_rescue.name_plan(source));
+  entries text := format('SELECT pgherd_entry FROM %s WHERE pgherd_blocker IS NULL AND pgherd_state', pgherd_rescue.name_plan(source));
   has_merged bool;
 BEGIN
   IF saved IS NOT NULL THEN

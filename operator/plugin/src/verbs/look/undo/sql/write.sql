@@ -36,7 +36,7 @@ CREATE PROCEDURE pgherd_rescue.write(source jsonb, statement text) LANGUAGE sql 
   )
 $$;
 
--- Removes, reverts and inserts the rows that have no obstacle. The table is locked, so its rows are still at their places.
+-- Removes, reverts and inserts the rows that have no blocker. The table is locked, so its rows are still at their places.
 -- Returns the error if a constraint refuses a row.
 CREATE FUNCTION pgherd_rescue.put_back(source jsonb) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE
@@ -47,19 +47,19 @@ BEGIN
   IF (source #> '{counts, removed}')::bigint > 0 THEN
     CALL pgherd_rescue.write(source, format(
       $q$DELETE FROM ONLY %s present USING %s past
-      WHERE present.ctid = pgherd_place AND pgherd_state = 'Remove' AND pgherd_obstacle IS NULL RETURNING present.tableoid, NULL::tid$q$, target, plan
+      WHERE present.ctid = pgherd_place AND pgherd_state = 'Remove' AND pgherd_blocker IS NULL RETURNING present.tableoid, NULL::tid$q$, target, plan
     ));
   END IF;
   IF (source #> '{counts, reverted}')::bigint > 0 THEN
     CALL pgherd_rescue.write(source, format(
       $q$UPDATE ONLY %s present SET %s FROM %s past
-      WHERE present.ctid = pgherd_place AND pgherd_state IN ('Revert', 'Merge') AND pgherd_obstacle IS NULL RETURNING present.tableoid, present.ctid$q$,
+      WHERE present.ctid = pgherd_place AND pgherd_state IN ('Revert', 'Merge') AND pgherd_blocker IS NULL RETURNING present.tableoid, present.ctid$q$,
       target, pgherd_rescue.list_columns(pgherd_rescue.select_columns(source, true), '%1$s = past.%1$s::pgherd_rescue.raw::%2$s'), plan
     ));
   END IF;
   IF (source #> '{counts, inserted}')::bigint > 0 THEN
     CALL pgherd_rescue.write(source, format(
-      $q$%s WHERE pgherd_state = 'Insert' AND pgherd_obstacle IS NULL RETURNING tableoid, ctid$q$, pgherd_rescue.build_insert(pgherd_rescue.as_plan(source))
+      $q$%s WHERE pgherd_state = 'Insert' AND pgherd_blocker IS NULL RETURNING tableoid, ctid$q$, pgherd_rescue.build_insert(pgherd_rescue.as_plan(source))
     ));
   END IF;
   RETURN NULL;
@@ -68,7 +68,7 @@ EXCEPTION WHEN integrity_constraint_violation THEN
   RETURN concat_ws('. ', SQLERRM, nullif(detail, ''));
 END $$;
 
--- Returns a foreign key that no longer holds, if there is one. Each of its two tables is read by its own owner. Unlike obstacles.sql,
+-- Returns a foreign key that no longer holds, if there is one. Each of its two tables is read by its own owner. Unlike blockers.sql,
 -- this also sees generated and new columns.
 CREATE FUNCTION pgherd_rescue.find_broken_key(source jsonb) RETURNS text LANGUAGE plpgsql AS $$
 DECLARE

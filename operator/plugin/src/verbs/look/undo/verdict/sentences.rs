@@ -37,9 +37,9 @@ pub(super) fn describe_conflict(table: &str, tally: &Tally) -> Option<Conflict> 
         State::Remove => "be removed",
         _ => "be reverted",
     };
-    let (rows, obstacle) = (count_rows(tally.rows), tally.obstacle.as_ref()?);
+    let (rows, blocker) = (count_rows(tally.rows), tally.blocker.as_ref()?);
     Some(Conflict {
-        sentence: format!("{rows} of {table} can't {action}, because {obstacle}{}.", describe_keys(tally)),
+        sentence: format!("{rows} of {table} can't {action}, because {blocker}{}.", describe_keys(tally)),
         is_taken: tally.is_taken,
     })
 }

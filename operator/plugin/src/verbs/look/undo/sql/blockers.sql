@@ -5,14 +5,14 @@
 CALL pgherd_rescue.create_scratch('pg_temp.leaving', 'relation oid, place tid');
 -- The values of a foreign key that are being checked, with the place of their row in its plan.
 CALL pgherd_rescue.create_scratch('pg_temp.wanted', 'place tid, columns text[]');
--- The values that the plans bring into the parent table. Those of a row that has an obstacle don't come.
+-- The values that the plans bring into the parent table. Those of a row that has a blocker don't come.
 CALL pgherd_rescue.create_scratch('pg_temp.offered', 'is_held bool, columns text[]');
 -- The places of the rows that have failed a check.
 CALL pgherd_rescue.create_scratch('pg_temp.failed', 'place tid');
 
-CREATE FUNCTION pgherd_rescue.build_arrives() RETURNS text RETURN $q$pgherd_state IN ('Insert', 'Revert', 'Merge') AND pgherd_obstacle IS NULL$q$;
+CREATE FUNCTION pgherd_rescue.build_arrives() RETURNS text RETURN $q$pgherd_state IN ('Insert', 'Revert', 'Merge') AND pgherd_blocker IS NULL$q$;
 
-CREATE FUNCTION pgherd_rescue.build_leaves() RETURNS text RETURN $q$pgherd_state IN ('Remove', 'Revert', 'Merge') AND pgherd_obstacle IS NULL$q$;
+CREATE FUNCTION pgherd_rescue.build_leaves() RETURNS text RETURN $q$pgherd_state IN ('Remove', 'Revert', 'Merge') AND pgherd_blocker IS NULL$q$;
 
 CREATE FUNCTION pgherd_rescue.build_stays(alias text) RETURNS text
 RETURN format('NOT EXISTS (SELECT FROM pg_temp.leaving WHERE (leaving.relation, leaving.place) = (%1$s.tableoid, %1$s.ctid))', alias);
@@ -26,12 +26,12 @@ $$;
 CREATE FUNCTION pgherd_rescue.are_staged(source jsonb, names text[]) RETURNS bool
 RETURN (SELECT coalesce(bool_and(pgherd_rescue.is_staged(source, name)), true) FROM unnest(names) name);
 
--- Gives the rows that have failed this obstacle, and returns their number.
-CREATE FUNCTION pgherd_rescue.hold(source jsonb, obstacle text, OUT rows bigint) LANGUAGE plpgsql AS $$
+-- Gives the rows that have failed this blocker, and returns their number.
+CREATE FUNCTION pgherd_rescue.hold(source jsonb, blocker text, OUT rows bigint) LANGUAGE plpgsql AS $$
 BEGIN
   EXECUTE format(
-    'UPDATE %s SET pgherd_obstacle = $1 WHERE ctid IN (SELECT failed.place FROM pg_temp.failed) AND pgherd_obstacle IS NULL', pgherd_rescue.name_plan(source)
-  ) USING obstacle;
+    'UPDATE %s SET pgherd_blocker = $1 WHERE ctid IN (SELECT failed.place FROM pg_temp.failed) AND pgherd_blocker IS NULL', pgherd_rescue.name_plan(source)
+  ) USING blocker;
   GET DIAGNOSTICS rows = ROW_COUNT;
   TRUNCATE pg_temp.failed;
 END $$;
@@ -82,7 +82,7 @@ BEGIN
       RETURN;
     END IF;
     EXECUTE format(
-      $q$INSERT INTO pg_temp.offered SELECT pgherd_obstacle IS NOT NULL, ARRAY[%s] FROM %s WHERE pgherd_state = 'Insert' OR %s$q$,
+      $q$INSERT INTO pg_temp.offered SELECT pgherd_blocker IS NOT NULL, ARRAY[%s] FROM %s WHERE pgherd_state = 'Insert' OR %s$q$,
       array_to_string(link."parentColumns", ', '), pgherd_rescue.name_plan(source), pgherd_rescue.build_arrives()
     );
   END LOOP;
@@ -118,8 +118,8 @@ BEGIN
   ));
 END $$;
 
--- Checks all plans once, and returns the number of rows that got an obstacle. Those rows can be obstacles for others in the next round.
-CREATE FUNCTION pgherd_rescue.find_obstacles(sources jsonb, OUT rows bigint) LANGUAGE plpgsql AS $$
+-- Checks all plans once, and returns the number of rows that got a blocker. Those rows can be blockers for others in the next round.
+CREATE FUNCTION pgherd_rescue.find_blockers(sources jsonb, OUT rows bigint) LANGUAGE plpgsql AS $$
 DECLARE
   source jsonb;
   k record;

@@ -54,24 +54,24 @@ const NOT_COMPARABLE: (&str, &str) = (
 );
 
 /// `waiting` are the databases that have not come over yet.
-pub(crate) async fn refuse_obstacles(plan: &Plan<'_>, waiting: &[&Moving]) -> Result<(), MigrationError> {
+pub(crate) async fn refuse_blockers(plan: &Plan<'_>, waiting: &[&Moving]) -> Result<(), MigrationError> {
     let (source, layout) = (&plan.source, plan.layout);
     let (admin, ours) =
         (source.connect_admin(COPY_TIMEOUT).await?, connect_here(layout, "postgres", COPY_TIMEOUT).await?);
-    let mut obstacles = list_of_servers(plan, &admin, &ours).await?;
-    obstacles.extend(list_of_options(plan, [&admin, &ours]).await?);
+    let mut blockers = list_of_servers(plan, &admin, &ours).await?;
+    blockers.extend(list_of_options(plan, [&admin, &ours]).await?);
     let names: Vec<&str> = waiting.iter().map(|database| database.there.as_str()).collect();
     let mut rights = if source.is_hosted() { Some(Rights::observe(&admin, &names).await?) } else { None };
     let mut against_way_back = Vec::new();
     for Moving { there, here } in waiting {
         if exists(&ours, here).await? && has_own_tables(&connect_here(layout, here, COPY_TIMEOUT).await?).await? {
-            obstacles.push(format!(
+            blockers.push(format!(
                 "this cluster has a database {here} with tables of its own: drop it, or leave it out of spec.migration.databases"
             ));
         }
         let theirs = match source.connect(there, COPY_TIMEOUT).await {
             Err(error) if error.refusal().is_some() => {
-                obstacles.push(format!(
+                blockers.push(format!(
                     "the database {there} is closed to the migration ({error}): admit its login, or leave the database out of \
                      spec.migration.databases"
                 ));
@@ -83,18 +83,18 @@ pub(crate) async fn refuse_obstacles(plan: &Plan<'_>, waiting: &[&Moving]) -> Re
             rights.add_database(&theirs, there).await?;
             against_way_back.extend(find_foreign_owners(&theirs, there).await?);
         }
-        obstacles.extend(list_of_database(&theirs, &ours, there).await?);
+        blockers.extend(list_of_database(&theirs, &ours, there).await?);
     }
     if let Some(rights) = rights {
         let of_login = list_of_login(plan, &admin, rights, against_way_back).await?;
-        obstacles.splice(..0, of_login);
+        blockers.splice(..0, of_login);
     }
-    let mut text = match obstacles.as_slice() {
+    let mut text = match blockers.as_slice() {
         [] => return Ok(()),
         [only] => only.clone(),
-        all => (1..).zip(all).fold(format!("there are {} obstacles", all.len()), |text, (number, it)| {
-            format!("{text}. ({number}) {it}")
-        }),
+        all => (1..)
+            .zip(all)
+            .fold(format!("there are {} blockers", all.len()), |text, (number, it)| format!("{text}. ({number}) {it}")),
     };
     text.truncate(text.floor_char_boundary(MAX_BYTES));
     Err(MigrationError::Refused(text))
@@ -111,8 +111,8 @@ async fn list_of_login(
     if way_back::is_wanted(plan) {
         against_way_back.extend(foreign_owners.into_iter().filter(|_| !rights.lacks_owners()));
         if !rights.add_way_back(admin).await? {
-            let obstacle = "the source lets only superusers create a subscription, so there is no way back: remove spec.migration.wayBack";
-            against_way_back.push(obstacle.to_owned());
+            let blocker = "the source lets only superusers create a subscription, so there is no way back: remove spec.migration.wayBack";
+            against_way_back.push(blocker.to_owned());
         }
     }
     Ok([rights.describe(plan, admin).await?, against_way_back].concat())
@@ -123,7 +123,7 @@ async fn list_of_options(plan: &Plan<'_>, admins: [&Session; 2]) -> Result<Vec<S
     let options = plan.options();
     if plan.source.is_hosted() {
         let Some(name) = &options.postgres_role else { return Ok(Vec::new()) };
-        return Ok(Vec::from_iter(former_role::find_obstacle(name, admins).await?));
+        return Ok(Vec::from_iter(former_role::find_blocker(name, admins).await?));
     }
     let refusal =
         "spec.migration.rename.postgresRole has no effect, because the login is a superuser on the source: remove it";
@@ -132,13 +132,13 @@ async fn list_of_options(plan: &Plan<'_>, admins: [&Session; 2]) -> Result<Vec<S
 
 async fn list_of_servers(plan: &Plan<'_>, theirs: &Session, ours: &Session) -> Result<Vec<String>, SqlError> {
     let (there, here) = (theirs.one(SERVER, &[]).await?, ours.one(SERVER, &[]).await?);
-    let (mut obstacles, databases) = (Vec::new(), plan.databases.len());
+    let (mut blockers, databases) = (Vec::new(), plan.databases.len());
     if there.get("is_replica") {
-        obstacles.push("the other server is a replica: connect to its primary".to_owned());
+        blockers.push("the other server is a replica: connect to its primary".to_owned());
     }
     let [their_major, our_major] = [&there, &here].map(|server| server.get::<_, i32>("version") / 10_000);
     if their_major > our_major {
-        obstacles.push(format!(
+        blockers.push(format!(
             "the other server has the newer PostgreSQL {their_major}: create this cluster with that spec.version"
         ));
     }
@@ -160,19 +160,19 @@ async fn list_of_servers(plan: &Plan<'_>, theirs: &Session, ours: &Session) -> R
             && level != "logical"
             && !(level == "replica" && observe_layout(session).await?.decodes_at_replica_level)
         {
-            obstacles.push(format!("wal_level is {level} on {whose}, but must be logical: {remedy}"));
+            blockers.push(format!("wal_level is {level} on {whose}, but must be logical: {remedy}"));
         }
         for name in limits {
             let lacking =
                 (databases + 1).saturating_sub(usize::try_from(server.get::<_, i64>(name)).unwrap_or_default());
             if lacking > 0 {
-                obstacles.push(format!(
+                blockers.push(format!(
                     "{name} is too low on {whose} for each database and the first copy: raise it by {lacking}"
                 ));
             }
         }
     }
-    Ok(obstacles)
+    Ok(blockers)
 }
 
 async fn list_of_database(theirs: &Session, ours: &Session, database: &str) -> Result<Vec<String>, SqlError> {
@@ -180,7 +180,7 @@ async fn list_of_database(theirs: &Session, ours: &Session, database: &str) -> R
     let extensions: Vec<String> =
         ours.one("SELECT ARRAY(SELECT name::text FROM pg_available_extensions)", &[]).await?.get(0);
     let passes_settings = PASSES_SETTINGS.iter().all(|first| first / 10_000 != version / 10_000 || *first <= version);
-    let query = include_str!("obstacles.sql")
+    let query = include_str!("blockers.sql")
         .replace(":tables", TABLES)
         .replace(":trusted", TRUSTED)
         .replace(":extensions", EXTENSIONS)
@@ -236,7 +236,7 @@ async fn has_comparable_rows(session: &Session, table: &str) -> Result<bool, Sql
     match session.execute(&format!("PREPARE pgherd AS SELECT DISTINCT 1, * FROM ONLY {table}; DEALLOCATE pgherd")).await
     {
         Err(SqlError::Statement { source, .. }) if source.code() == Some(&SqlState::UNDEFINED_FUNCTION) => Ok(false),
-        // The login lacks a right, which is an obstacle by itself.
+        // The login lacks a right, which is a blocker by itself.
         Err(SqlError::Statement { source, .. }) if source.code() == Some(&SqlState::INSUFFICIENT_PRIVILEGE) => Ok(true),
         done => done.map(|()| true),
     }

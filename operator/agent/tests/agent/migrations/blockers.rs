@@ -12,12 +12,12 @@ async fn an_open_transaction_is_named_and_no_client_is_cut_off() {
     let warns = differences.iter().any(|text| text.contains("as superuser") && text.contains("crm"));
     assert_eq!(warns, ask(&source.app, "SHOW server_version").await.starts_with("15"), "{differences:?}");
 
-    let refuses_for = async |obstacle: &str| {
+    let refuses_for = async |blocker: &str| {
         // Closing the database writes a new version of its row.
         let version = "SELECT xmin::text FROM pg_database WHERE datname = 'app'";
         let before = ask(&source.app, version).await;
         let error = migrate(&own.instance.agent, request(&own, &source, MigrationGoal::Here)).await.unwrap_err();
-        assert!(error.to_string().contains(obstacle), "{error}");
+        assert!(error.to_string().contains(blocker), "{error}");
         assert_eq!(ask(&source.app, version).await, before);
     };
     let import = session(&own.instance, "postgres").await;
