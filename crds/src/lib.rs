@@ -7,7 +7,7 @@
 #![allow(unreachable_pub, reason = "KubeSchema repeats each struct inside a function")]
 
 pub mod chart;
-pub mod handover;
+pub mod demotion;
 pub mod manifest;
 pub mod names;
 mod needs;

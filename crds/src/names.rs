@@ -51,10 +51,10 @@ pub mod keys {
     pub const RESTORE_ANYWAY: &str = "pgherd.dev/restore-anyway";
     /// Annotation on a PostgresCluster that shows `BackupsFound`. Its value is the object's UID, so it can't apply to a later object.
     pub const START_EMPTY: &str = "pgherd.dev/start-empty";
-    /// Annotation on a retired PostgresCluster and on its volume claims: a [`crate::handover::HandoverNote`].
+    /// Annotation on a demoted PostgresCluster and on its volume claims: a [`crate::handover::DemotionNote`].
     pub const HANDOVER: &str = "pgherd.dev/handover";
-    /// Annotation on a PostgresCluster whose volumes were retired: `dismiss-ID` ends the warning, and `override-ID` also starts a cluster
-    /// whose standby has taken over. The ID is that of one token, so the annotation may stay on the object.
+    /// Annotation on a PostgresCluster whose volumes are those of a demoted cluster: `dismiss-ID` ends the warning, and `override-ID` also
+    /// starts a cluster whose standby has taken over. The ID is that of one token, so the annotation may stay on the object.
     pub const RETIREMENT: &str = "pgherd.dev/retirement";
     /// Annotation on a BackupSchedule: repeat the test restore or the dump that this Job ran. It names one Job, so it may stay on the object.
     pub const RETRY: &str = "pgherd.dev/retry";

@@ -10,7 +10,7 @@ use pgherd_e2e::{
 
 use crate::scene::{Scene, claim};
 
-/// The operators die while the source retires. They die again, together with the chosen follower, while that one is promoted.
+/// The operators die while the source is being demoted. They die again, together with the chosen follower, while that one is promoted.
 pub(crate) async fn operators_and_holder_killed(scene: &Scene) -> Result<()> {
     with_regions(&scene.cluster.client, "faults", Way::Archive, async |mut regions| {
         regions.writer.reset_gap().await?;

@@ -132,7 +132,7 @@ reasons! {
         "correct the error in the message. pgherd keeps trying: `kubectl pgherd status CLUSTER -w`", "restore-on-create.md#check-that-it-would-work";
     NotingRest => Passing, "the cluster notes in the object store that it stops on purpose", "wait: `kubectl pgherd status CLUSTER -w`";
     RestNotNoted => NeedsYou, "the cluster has stopped without a note in the object store, so a second cluster could claim its archive",
-        "when the object store works, wake the cluster, and then hibernate it again: `kubectl scale pgc CLUSTER --replicas=N`", "restore-on-create.md#hibernation-and-retirement";
+        "when the object store works, wake the cluster, and then hibernate it again: `kubectl scale pgc CLUSTER --replicas=N`", "restore-on-create.md#hibernation-and-demotion";
     RestoredOnCreate | RestNoted => Fine, "the object store names this database as the one to restore", "", "restore-on-create.md";
 
     // A standby and its source.
@@ -184,12 +184,12 @@ reasons! {
     PromotedData => NeedsYou, "the manifest is that of a standby, but the volumes hold a database that was promoted",
         "to serve that database, check that `deletionPolicy` keeps the volumes, delete the PostgresCluster, and apply it without `spec.bootstrap`",
         "standby.md#an-old-manifest-over-the-volumes";
-    TakenOver => NeedsYou, "the volumes are those of a retired cluster, and its standby was promoted",
+    TakenOver => NeedsYou, "the volumes are those of a demoted cluster, and its standby was promoted",
         "delete this PostgresCluster, and apply it with `target.standby` as a standby of the other side", "standby.md#an-old-manifest-over-the-volumes";
-    TokenUnchecked => NeedsYou, "the volumes are those of a retired cluster, and its archive can't tell whether its standby was promoted",
+    TokenUnchecked => NeedsYou, "the volumes are those of a demoted cluster, and its archive can't tell whether its standby was promoted",
         "repair the object store. Or make sure that no standby was promoted, and set the annotation `pgherd.dev/retirement` as the message says",
         "standby.md#an-old-manifest-over-the-volumes";
-    RetirementUndone => NeedsYou, "a retired cluster serves again, and its standby may take writes too",
+    RetirementUndone => NeedsYou, "a demoted cluster serves again, and its standby may take writes too",
         "make sure that no standby was promoted, and then set the annotation `pgherd.dev/retirement` as the message says",
         "standby.md#an-old-manifest-over-the-volumes";
     FormerServerWrites => NeedsYou, "after a move, both servers take writes, and each lacks those of the other",
@@ -197,7 +197,7 @@ reasons! {
         "move.md#if-both-servers-take-writes";
     Retiring => Passing, "the cluster archives its last WAL and stops, so that its standby can be promoted",
         "wait, and watch it: `kubectl pgherd status CLUSTER -w`", "standby.md#a-regional-switchover";
-    RetirementBlocked => NeedsYou, "the cluster can't be retired yet",
+    RetirementBlocked => NeedsYou, "the cluster can't be demoted yet",
         "correct what the message names, or remove `spec.retired` and set `spec.instances` back: `kubectl edit pgc CLUSTER`",
         "standby.md#when-the-switchover-is-blocked";
     Retired => Notice, "the cluster has stopped for good, and its status has the token for its standby",

@@ -102,7 +102,7 @@ pub const CREDENTIALS_CURRENT: &str = "CredentialsCurrent";
 pub const STANDBY: &str = "Standby";
 /// Nothing that pgherd can check would break at the promotion. Only there on a standby of a running server.
 pub const READY_TO_TAKE_OVER: &str = "ReadyToTakeOver";
-/// No standby has taken over from this cluster. Only there while it is False, on a cluster that serves again after its retirement.
+/// No standby has taken over from this cluster. Only there while it is False, on a cluster that serves again after its demotion.
 pub const SOLE_WRITER: &str = "SoleWriter";
 /// If this cluster were lost, a new one from the same manifest would get its database. Only there with `spec.backup.restoreOnCreate`.
 pub const RESTORED_ON_CREATE: &str = "RestoredOnCreate";

@@ -30,8 +30,8 @@ const CHANGES: [Change; 8] = {
 };
 const REAL: u64 = 3;
 
-/// From this seed on, the fault meets a retirement as well.
-const FIRST_RETIRING_SEED: u64 = 1_000;
+/// From this seed on, the fault meets a demotion as well.
+const FIRST_DEMOTING_SEED: u64 = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
@@ -70,9 +70,9 @@ pub(super) enum Step {
     Lose(Loss),
     /// Adds a script, files, a secret variable and, where that is possible, an extension image.
     Add,
-    /// Asks for a retirement while the store is down. With a store, the cluster could give its token, and then there is no way back.
-    Retire,
-    /// Takes the retirement back, and then lets the store answer again.
+    /// Asks for a demotion while the store is down. With a store, the cluster could give its token, and then there is no way back.
+    Demote,
+    /// Takes the demotion back, and then lets the store answer again.
     StayInService,
 }
 
@@ -130,11 +130,11 @@ impl Draw {
         if seed % 5 > 2 {
             steps.insert(random.below(steps.len() as u64 + 1) as usize, (0, Step::Add));
         }
-        if seed >= FIRST_RETIRING_SEED
+        if seed >= FIRST_DEMOTING_SEED
             && let Some(at) = steps.iter().position(|(_, step)| *step == Step::Inject(fault))
         {
             steps.insert(at + 1, (random.below(8_000), Step::StayInService));
-            steps.insert(at, (0, Step::Retire));
+            steps.insert(at, (0, Step::Demote));
         }
         Self { instances, steps, loss, restores_latest, has_asynchronous_client: random.below(3) == 0 }
     }
@@ -196,12 +196,12 @@ mod tests {
     }
 
     #[test]
-    fn only_the_later_seeds_retire_and_each_takes_that_back_right_after_its_fault() {
-        for seed in 0..2 * FIRST_RETIRING_SEED {
+    fn only_the_later_seeds_demote_and_each_takes_that_back_right_after_its_fault() {
+        for seed in 0..2 * FIRST_DEMOTING_SEED {
             let steps: Vec<_> = Draw::new(seed).steps.into_iter().map(|(_, step)| step).collect();
             let is_taken_back =
-                steps.windows(3).any(|it| matches!(it, [Step::Retire, Step::Inject(_), Step::StayInService]));
-            assert_eq!([steps.contains(&Step::Retire), is_taken_back], [seed >= FIRST_RETIRING_SEED; 2], "{steps:?}");
+                steps.windows(3).any(|it| matches!(it, [Step::Demote, Step::Inject(_), Step::StayInService]));
+            assert_eq!([steps.contains(&Step::Demote), is_taken_back], [seed >= FIRST_DEMOTING_SEED; 2], "{steps:?}");
         }
     }
 }

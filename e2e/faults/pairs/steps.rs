@@ -39,7 +39,7 @@ impl Trial {
             Step::Inject(fault) => self.inject(fault).await,
             Step::Lose(loss) => self.lose_archive(loss).await,
             Step::Add => self.add().await,
-            Step::Retire => {
+            Step::Demote => {
                 self.inject(Fault::NoStore).await?;
                 self.patch_and_await_operator(json!({"retired": true, "instances": 0})).await
             }

@@ -183,7 +183,7 @@ pub(super) async fn create(client: &Client, namespace: &str, name: &str, spec: &
 }
 
 async fn provide_store(client: &Client, namespace: &str, draw: &Draw, spec: &mut Value) -> Result<Option<StoreProxy>> {
-    let fails = draw.has(Step::Inject(Fault::NoStore)) || draw.has(Step::Retire);
+    let fails = draw.has(Step::Inject(Fault::NoStore)) || draw.has(Step::Demote);
     if !fails && draw.loss.is_none() && !draw.asks(Change::Restore) {
         return Ok(None);
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use pgherd_core::{
     backup::record::ClusterLocation,
     cluster::standby::following::ArchiveOutline,
-    postgres::{handover_token::HandoverToken, lsn::Lsn, timeline::TimelineId},
+    postgres::{demotion_token::DemotionToken, lsn::Lsn, timeline::TimelineId},
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -16,7 +16,7 @@ use crate::{
     store::{ObjectStore, PutOutcome, StoreError},
 };
 
-/// Who has used up the token of a retirement.
+/// Who has used up the token of a demotion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "usedBy", rename_all = "camelCase")]
 pub enum TokenUser {
@@ -71,7 +71,7 @@ impl Notes {
 
     /// Who has noted a use of this token.
     #[must_use]
-    pub fn find_user(&self, token: &HandoverToken) -> Option<&TokenUser> {
+    pub fn find_user(&self, token: &DemotionToken) -> Option<&TokenUser> {
         self.token_users.get(&token.id())
     }
 
@@ -89,7 +89,7 @@ impl Notes {
 pub async fn claim_token(
     store: &ObjectStore,
     location: &ClusterLocation,
-    token: &HandoverToken,
+    token: &DemotionToken,
     user: &TokenUser,
 ) -> Result<TokenUser, NoteError> {
     let key = ObjectKind::TokenNote.key_of(location, &token.id());

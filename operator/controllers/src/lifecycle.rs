@@ -10,10 +10,10 @@ pub enum Lifecycle {
     Serving,
     /// It is a standby that has not been promoted, whether its instances run or not.
     Standby,
-    /// The spec asks for no instances, but the hibernation or the retirement has to wait. The primary still takes writes.
+    /// The spec asks for no instances, but the hibernation or the demotion has to wait. The primary still takes writes.
     Stopping,
     Hibernated,
-    Retired,
+    Demoted,
 }
 
 /// Work that a controller does for a cluster.
@@ -38,7 +38,7 @@ pub enum Pause {
     Suspended,
     Standby,
     Hibernated,
-    Retired,
+    Demoted,
 }
 
 impl Lifecycle {
@@ -49,10 +49,10 @@ impl Lifecycle {
         let is_current = status.is_some_and(|status| status.observed_generation == cluster.metadata.generation);
         match cluster.spec.instances {
             _ if cluster.is_standby() => Self::Standby,
-            _ if status.is_some_and(|status| status.handover.is_some()) => Self::Retired,
+            _ if status.is_some_and(|status| status.handover.is_some()) => Self::Demoted,
             1.. => Self::Serving,
             0 if is_current && count_instances(cluster) > 0 => Self::Stopping,
-            0 if cluster.spec.retired == Some(true) => Self::Retired,
+            0 if cluster.spec.retired == Some(true) => Self::Demoted,
             0 => Self::Hibernated,
         }
     }
@@ -76,9 +76,9 @@ impl Lifecycle {
                 ScheduledBackup | MissingBackup | Mirror | Retention | TestRestore | Roles | Scripts | Migration,
             ) => Err(Pause::Standby),
             // These need no instance, and the mirror has yet to get the last WAL.
-            (Self::Hibernated | Self::Retired, Mirror | Retention | TestRestore | BackupDeletion) => Ok(()),
+            (Self::Hibernated | Self::Demoted, Mirror | Retention | TestRestore | BackupDeletion) => Ok(()),
             (Self::Hibernated, ScheduledBackup | MissingBackup | Roles | Scripts | Migration) => Err(Pause::Hibernated),
-            (Self::Retired, ScheduledBackup | MissingBackup | Roles | Scripts | Migration) => Err(Pause::Retired),
+            (Self::Demoted, ScheduledBackup | MissingBackup | Roles | Scripts | Migration) => Err(Pause::Demoted),
         }
     }
 }
@@ -117,17 +117,17 @@ mod tests {
     use crate::postgres_cluster::test_support::{cluster, standby};
 
     #[test]
-    fn a_migration_and_backups_go_on_for_as_long_as_a_retirement_waits() {
-        let mut retired = cluster("{instances: 0, retired: true, storage: {size: 1Gi}}");
+    fn a_migration_and_backups_go_on_for_as_long_as_a_demotion_waits() {
+        let mut demoted = cluster("{instances: 0, retired: true, storage: {size: 1Gi}}");
         for (status, expected) in [
             (json!({"observedGeneration": 3, "wantedInstances": 2}), Ok(())),
-            (json!({"observedGeneration": 2, "wantedInstances": 2}), Err(Pause::Retired)),
-            (json!({"observedGeneration": 3, "wantedInstances": 2, "handover": "token"}), Err(Pause::Retired)),
-            (json!({"observedGeneration": 3, "wantedInstances": 0}), Err(Pause::Retired)),
+            (json!({"observedGeneration": 2, "wantedInstances": 2}), Err(Pause::Demoted)),
+            (json!({"observedGeneration": 3, "wantedInstances": 2, "handover": "token"}), Err(Pause::Demoted)),
+            (json!({"observedGeneration": 3, "wantedInstances": 0}), Err(Pause::Demoted)),
         ] {
-            retired.status = from_value(status.clone()).unwrap();
+            demoted.status = from_value(status.clone()).unwrap();
             let permitted = [ControllerTask::Migration, ControllerTask::ScheduledBackup, ControllerTask::Mirror]
-                .map(|duty| permit(duty, &retired));
+                .map(|duty| permit(duty, &demoted));
             assert_eq!(permitted, [expected, expected, Ok(())], "{status}");
         }
     }

@@ -33,7 +33,7 @@ pub(crate) enum Request {
         goal: Goal,
     },
     /// `instances` is the number that the cluster had before.
-    Retire {
+    Demote {
         instances: u32,
     },
     Promote(Demand),
@@ -45,7 +45,7 @@ pub(crate) enum Request {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Demand {
     Reached(Timestamp),
-    Handover(String),
+    DemotionToken(String),
     ControlData(String),
 }
 
@@ -55,7 +55,7 @@ impl Demand {
         let Some(promote) = cluster.promote() else { return false };
         match self {
             Self::Reached(time) => promote.reached.time() == Some(*time),
-            Self::Handover(token) => promote.handover.text() == token,
+            Self::DemotionToken(token) => promote.handover.text() == token,
             Self::ControlData(text) => promote.control_data.text() == text,
         }
     }
@@ -116,11 +116,11 @@ impl Request {
                 goal.write_into(&mut restore);
                 replace(json!({"spec": {"restore": restore}}), &cluster.json, 2)
             }
-            Self::Retire { .. } => json!({"spec": {"retired": true, "instances": 0}}),
+            Self::Demote { .. } => json!({"spec": {"retired": true, "instances": 0}}),
             Self::Promote(demand) => {
                 let (key, value) = match demand {
                     Demand::Reached(time) => ("reached", time.to_string()),
-                    Demand::Handover(token) => ("handover", token.clone()),
+                    Demand::DemotionToken(token) => ("handover", token.clone()),
                     Demand::ControlData(text) => ("controlData", text.clone()),
                 };
                 replace(patch_promote(&json!({key: value})), &cluster.json, 6)
@@ -139,11 +139,11 @@ impl Request {
                 let answer = cluster.status.restore.as_ref().filter(|answer| answer.id == *id);
                 is_asked && answer.is_none_or(|answer| answer.phase == RestorePhase::Refused)
             }
-            Self::Retire { .. } => cluster.spec.retired == Some(true) && cluster.status.handover.is_none(),
+            Self::Demote { .. } => cluster.spec.retired == Some(true) && cluster.status.handover.is_none(),
             Self::Promote(demand) => {
                 let stall = cluster.condition(STALLED, "True").and_then(|stall| Reason::parse(&stall.reason));
                 // A token stays unless it is refused: its source has stopped, and clients wait for this promotion.
-                let may_go = !matches!(demand, Demand::Handover(_))
+                let may_go = !matches!(demand, Demand::DemotionToken(_))
                     || matches!(stall, Some(Reason::PromotionRefused | Reason::InvalidSpec));
                 may_go && demand.is_set(cluster) && cluster.standby().phase == StandbyPhase::Following
             }
@@ -157,7 +157,7 @@ impl Request {
         match self {
             Self::Annotation { key, .. } => json!({"metadata": {"annotations": {*key: null}}}),
             Self::Restore { .. } => json!({"spec": {"restore": null}}),
-            Self::Retire { instances } => json!({"spec": {"retired": null, "instances": instances}}),
+            Self::Demote { instances } => json!({"spec": {"retired": null, "instances": instances}}),
             Self::Promote(_) => patch_promote(&Value::Null),
             Self::MoveWrites(order) => order.build_withdrawal(),
             Self::EndMigration => json!({}),
@@ -234,10 +234,10 @@ mod tests {
     }
 
     #[test]
-    fn a_retirement_is_taken_back_until_there_is_a_token_and_a_token_only_if_it_is_refused() {
-        let retire = Request::Retire { instances: 3 };
-        assert!(retire.is_open(typed(&json!({"spec": {"retired": true}}))));
-        assert!(!retire.is_open(typed(&json!({"spec": {"retired": true}, "status": {"handover": "pgherd1-A"}}))));
+    fn a_demotion_is_taken_back_until_there_is_a_token_and_a_token_only_if_it_is_refused() {
+        let demote = Request::Demote { instances: 3 };
+        assert!(demote.is_open(typed(&json!({"spec": {"retired": true}}))));
+        assert!(!demote.is_open(typed(&json!({"spec": {"retired": true}, "status": {"handover": "pgherd1-A"}}))));
 
         let is_open = |demand: &Demand, phase: &str, stall: &str| {
             let request = Request::Promote(demand.clone());
@@ -246,14 +246,14 @@ mod tests {
             cluster["status"] = json!({"standby": {"phase": phase}, "conditions": conditions});
             request.is_open(typed(&cluster))
         };
-        let (time, token) = (Demand::Reached(Timestamp::UNIX_EPOCH), Demand::Handover("pgherd1-A".into()));
+        let (time, token) = (Demand::Reached(Timestamp::UNIX_EPOCH), Demand::DemotionToken("pgherd1-A".into()));
         assert!(is_open(&time, "Following", "") && !is_open(&time, "Promoting", ""));
         assert!(is_open(&token, "Following", "PromotionRefused") && !is_open(&token, "Following", ""));
     }
 
     #[test]
     fn a_time_replaces_a_token() {
-        let standby = Request::Promote(Demand::Handover("pgherd1-A".into())).build_patch(typed(&Value::Null));
+        let standby = Request::Promote(Demand::DemotionToken("pgherd1-A".into())).build_patch(typed(&Value::Null));
         let patch = Request::Promote(Demand::Reached(Timestamp::UNIX_EPOCH)).build_patch(typed(&standby));
         assert_eq!(patch.at(PROMOTE), &json!({"reached": "1970-01-01T00:00:00Z", "handover": null}));
     }

@@ -26,7 +26,7 @@ pub struct Promote {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 50))]
     pub reached: Option<String>,
-    /// For a planned move: the token in `status.handover` of the retired source. The standby is promoted only after it has proved
+    /// For a planned move: the token in `status.handover` of the demoted source. The standby is promoted only after it has proved
     /// that nothing is missing.
     #[x_kube(validation = Rule::new("self.startsWith('pgherd1-')").message("handover must be the token in status.handover of the retired source, which begins with pgherd1-"))]
     #[serde(default, skip_serializing_if = "Option::is_none")]

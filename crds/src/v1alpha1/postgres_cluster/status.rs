@@ -108,7 +108,7 @@ pub struct PostgresClusterStatus {
     /// How far a standby has followed its source, or where it was promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyStatus>,
-    /// The token of a retired cluster, for `promote.handover` of its standby. It is not a secret.
+    /// The token of a demoted cluster, for `promote.handover` of its standby. It is not a secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub handover: Option<String>,
     /// With `spec.outsideReplica`: how far that replica has replayed. A standby has this only after its promotion.

@@ -92,7 +92,7 @@ async fn a_move_by_manifests_waits_for_the_store_and_cannot_be_undone_once_it_ha
         .await?;
         let undone = source.patch(json!({"spec": {"retired": null, "instances": INSTANCES}})).await;
         claim(undone.is_err_and(|error| error.to_string().contains("retired cannot be removed")), || {
-            "the retired source could be woken".to_owned()
+            "the demoted source could be woken".to_owned()
         })?;
         let target = json!({"standby": {"promote": {"handover": token}}});
         standby.patch(json!({"spec": {"bootstrap": {"recovery": {"target": target}}}})).await?;

@@ -128,7 +128,7 @@ pub enum LocalStep {
     /// Checkpoint while serving, stop cleanly so that every replica has everything, then release.
     HandOver(String),
     /// Archive the last WAL of this stopped primary, and write the token into the register.
-    Retire,
+    Demote,
     /// Start as the primary of the term that this data directory was already promoted in.
     StartPrimary,
     /// Start as the primary of a term that goes on with the timeline of the last one, without a recovery.
@@ -226,7 +226,7 @@ pub fn decide_local(input: &LocalInput<'_>) -> LocalStep {
     if input.register.is_sealing() || sealed_above {
         return decide_sealed(input);
     }
-    if let Some(step) = decide_retired(input) {
+    if let Some(step) = decide_demoted(input) {
         return step;
     }
     match &input.register.holder {
@@ -263,13 +263,13 @@ fn decide_unusable(input: &LocalInput<'_>) -> Option<LocalStep> {
 }
 
 /// The holder's data stays exactly as its clean stop has left it, whichever pod has the volume.
-fn decide_retired(input: &LocalInput<'_>) -> Option<LocalStep> {
+fn decide_demoted(input: &LocalInput<'_>) -> Option<LocalStep> {
     let register = input.register;
     let is_holder = matches!(input.data, DataView::Ready { local, .. } if register.is_holder(&local.member));
     let is_down = matches!(input.postgres, PostgresView::Stopped | PostgresView::Died);
-    (is_holder && is_down && register.has_stopped_to_retire()).then(|| match register.handover_token() {
-        Some(_) => LocalStep::Wait("the cluster is retired".to_owned()),
-        None => LocalStep::Retire,
+    (is_holder && is_down && register.has_stopped_for_demotion()).then(|| match register.demotion_token() {
+        Some(_) => LocalStep::Wait("the cluster is demoted".to_owned()),
+        None => LocalStep::Demote,
     })
 }
 
@@ -421,10 +421,8 @@ fn decide_holder(input: &LocalInput<'_>, holder: &Holder) -> LocalStep {
         };
     }
     // Alone there is nobody to hand over to, but it may have to stop for a restore.
-    let may_stop = input.instances > 1
-        || register.retirement().is_some()
-        || register.awaits_restore()
-        || register.awaits_upgrade();
+    let may_stop =
+        input.instances > 1 || register.demotion().is_some() || register.awaits_restore() || register.awaits_upgrade();
     if let Some(handover) = register.handover.as_ref().filter(|_| may_stop) {
         return match input.postgres {
             PostgresView::Primary => LocalStep::HandOver(handover.reason.clone()),

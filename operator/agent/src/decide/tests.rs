@@ -304,7 +304,7 @@ fn a_member_that_was_not_chosen_does_not_become_primary_in_its_place() {
 }
 
 fn handing_over(register: Register) -> Register {
-    Register { handover: Some(Handover { target: None, reason: "drained".to_owned(), retirement: None }), ..register }
+    Register { handover: Some(Handover { target: None, reason: "drained".to_owned(), demotion: None }), ..register }
 }
 
 #[test]
@@ -387,7 +387,7 @@ fn a_restored_primary_that_has_lost_its_data_gives_up_the_role_and_does_not_rest
 
 #[test]
 fn a_primary_stops_for_a_restore_even_where_nobody_could_take_over() {
-    let handover = Handover { target: Some("c-1".to_owned()), reason: "restore r".to_owned(), retirement: None };
+    let handover = Handover { target: Some("c-1".to_owned()), reason: "restore r".to_owned(), demotion: None };
     let register = Register { handover: Some(handover), ..restoring(None) };
     let alone = |register: &Register, postgres: &PostgresView| {
         decide_local(&LocalInput {

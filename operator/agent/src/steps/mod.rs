@@ -7,6 +7,7 @@ pub mod build_replica;
 pub mod catch_up;
 pub mod content;
 pub mod data_dir;
+pub mod demote;
 mod destroyed_wal;
 mod download;
 pub mod failing;
@@ -28,7 +29,6 @@ pub mod rejoin;
 mod relink;
 pub mod replace;
 pub mod replay_end;
-pub mod retire;
 pub(crate) mod room;
 pub mod seal;
 mod stale_hints;
@@ -79,7 +79,7 @@ pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Res
             let source = agent.config().bootstrap.clone();
             Box::pin(bootstrap::bootstrap(agent, register, source)).await
         }
-        LocalStep::Retire => Box::pin(retire::retire(agent, register)).await,
+        LocalStep::Demote => Box::pin(demote::demote(agent, register)).await,
         LocalStep::CopySource => Box::pin(standby::copy::copy_source(agent)).await,
         LocalStep::Follow => Box::pin(standby::follow::follow(agent)).await,
         LocalStep::Adopt { system_id } => Box::pin(standby::adopt::adopt(agent, &system_id)).await,

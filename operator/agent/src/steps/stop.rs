@@ -131,7 +131,7 @@ async fn stop_and_give_up(agent: &Agent, term: Term, why: &str) -> Result<(), St
     });
     let mode = if is_before_upgrade { StopMode::BeforeUpgrade } else { StopMode::Fast };
     let control = stop_cleanly(agent, why, mode, Duration::MAX).await;
-    // A retirement uploads its last WAL before it ends. If this fails, the restore or the upgrade tries again before it replaces the data.
+    // A demotion uploads its last WAL before it ends. If this fails, the restore or the upgrade tries again before it replaces the data.
     if let Some(register) = agent.lease.known().filter(|it| it.awaits_restore() || it.awaits_upgrade())
         && let Err(error) = last_wal::keep(agent, &register, &agent.layout.pgdata, Fate::MayServeAgain)
     {
@@ -255,9 +255,9 @@ pub(super) async fn await_dismissal(agent: &Agent) {
     }
 }
 
-/// A replica is to go on with the same data. That is not so after a retirement, a restore or an upgrade.
+/// A replica is to go on with the same data. That is not so after a demotion, a restore or an upgrade.
 fn has_successor(register: &Register) -> bool {
-    register.retirement().is_none() && !register.awaits_restore() && !register.awaits_upgrade()
+    register.demotion().is_none() && !register.awaits_restore() && !register.awaits_upgrade()
 }
 
 /// The pod ends: as [`hand_over`] for a primary, which then archives what PostgreSQL did not: there may be nobody else who

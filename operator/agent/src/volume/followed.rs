@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use pgherd_core::{
     agent_api::{FollowerStage, Reached},
     cluster::standby::following::ArchiveOutline,
-    postgres::{handover_token::HandoverToken, lsn::Lsn, shutdown::Shutdown, timeline::TimelineHistory},
+    postgres::{demotion_token::DemotionToken, lsn::Lsn, shutdown::Shutdown, timeline::TimelineHistory},
 };
 use serde::{Deserialize, Serialize};
 
@@ -39,8 +39,8 @@ pub struct Followed {
     /// The furthest that it has replayed. pg_wal has all that PostgreSQL needs to get there again.
     pub reached: Reached,
     /// The token that was found to be the end of the source's archive.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub handover: Option<HandoverToken>,
+    #[serde(rename = "handover", default, skip_serializing_if = "Option::is_none")]
+    pub demotion_token: Option<DemotionToken>,
     /// The stop of a source server that was proven when the promotion began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shutdown: Option<Shutdown>,

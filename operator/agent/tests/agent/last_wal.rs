@@ -129,7 +129,7 @@ async fn a_major_upgrade_does_not_wait_for_the_store_and_the_old_archive_gets_th
     refuse_later_wal(&proxy, &primary, 0).await;
     mark(&primary, "last").await;
     cluster.register.edit(|register| {
-        register.handover = Some(Handover { target: None, reason: "major upgrade".to_owned(), retirement: None });
+        register.handover = Some(Handover { target: None, reason: "major upgrade".to_owned(), demotion: None });
         register.upgrade =
             Some(UpgradeMark { version: 99, term: None, former_system_id: None, kept: None, goes_back: false });
     });

@@ -36,7 +36,7 @@ async fn the_new_primary_starts_with_what_is_configured_and_its_standbys_follow(
 
     cluster.register.edit(|register| {
         register.handover =
-            Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into(), retirement: None });
+            Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into(), demotion: None });
     });
     wake(&[&first]).await;
     wait_released(&cluster).await;

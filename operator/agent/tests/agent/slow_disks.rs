@@ -6,8 +6,8 @@ use pgherd_agent::{lease::store::MemoryRegister, steps::seal::seal};
 use pgherd_core::{
     agent_api::{DataSource, InstanceStatus, Phase, Work, WorkKind},
     cluster::{
+        demotion::register_demoting,
         register::{Handover, Term},
-        retirement::register_retiring,
     },
 };
 use pgherd_test_kit::wait_while;
@@ -223,7 +223,7 @@ async fn a_switchover_waits_for_its_checkpoint_and_the_primary_serves_meanwhile(
     let first = &all[0];
     fill(first, "SELECT").await;
     cluster.delay_writes("c-0", Writer::Checkpointer, SLOW);
-    let handover = Handover { target: None, reason: "asked".into(), retirement: None };
+    let handover = Handover { target: None, reason: "asked".into(), demotion: None };
     cluster.register.edit(|register| register.handover = Some(handover));
     wake(&[first]).await;
     wait_long_work(first, WorkKind::Checkpoint).await;
@@ -242,18 +242,18 @@ async fn a_switchover_waits_for_its_checkpoint_and_the_primary_serves_meanwhile(
     }
 }
 
-/// A retirement, an upgrade and a wake-up all rely on the last record that the register names.
+/// A demotion, an upgrade and a wake-up all rely on the last record that the register names.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clean_stop_is_recorded_although_the_control_file_is_slow_to_read() {
     if ran_with_slow_disk() {
         return;
     }
-    for is_retired in [true, false] {
+    for is_demoted in [true, false] {
         let cluster = new_cluster(1);
         let primary = bring_up(&cluster, 1).await.remove(0);
         cluster.delay_control_file("c-0", SHORT);
-        if is_retired {
-            cluster.register.edit(|register| *register = register_retiring(register).unwrap());
+        if is_demoted {
+            cluster.register.edit(|register| *register = register_demoting(register).unwrap());
             wake(&[&primary]).await;
             wait_released(&cluster).await;
         }

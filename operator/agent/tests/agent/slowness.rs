@@ -140,7 +140,7 @@ async fn a_switchover_does_not_stop_the_primary_once_the_api_server_is_gone() {
     let postmaster = stray::postmaster(&first.agent.layout.pgdata);
     cluster
         .register
-        .edit(|register| register.handover = Some(Handover { target: None, reason: "asked".into(), retirement: None }));
+        .edit(|register| register.handover = Some(Handover { target: None, reason: "asked".into(), demotion: None }));
     wake(&[first]).await;
     wait_for(first, "about to stop", |status| status.phase == Phase::HandingOver).await;
     cluster.register.set_reachable(false);

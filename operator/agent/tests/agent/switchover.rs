@@ -37,7 +37,7 @@ async fn a_primary_that_hands_over_follows_its_successor_as_it_is() {
     let began = Instant::now();
     cluster.register.edit(|register| {
         register.handover =
-            Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into(), retirement: None });
+            Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into(), demotion: None });
     });
     wake(&[first]).await;
     wait_released(&cluster).await;
@@ -125,7 +125,7 @@ async fn a_pooler_is_told_before_the_stop_and_one_that_never_pauses_does_not_pre
     let all = bring_up(&cluster, 2).await;
     let client = session(&all[0], "app").await;
     client.execute(&format!("BEGIN; {TABLE}")).await.unwrap();
-    let handover = Handover { target: Some("c-1".into()), reason: "switchover requested".into(), retirement: None };
+    let handover = Handover { target: Some("c-1".into()), reason: "switchover requested".into(), demotion: None };
     cluster.register.edit(|register| register.handover = Some(handover));
     let _pooler = loop {
         let mut pooler = TcpStream::connect(("localhost", all[0].agent.layout.probe_port)).await.unwrap();

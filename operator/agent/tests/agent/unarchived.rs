@@ -128,7 +128,7 @@ async fn a_former_primary_that_follows_as_it_is_archives_what_it_had() {
     let scene = lose_the_store().await;
     scene.cluster.register.edit(|register| {
         register.handover =
-            Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into(), retirement: None });
+            Some(Handover { target: Some("c-1".into()), reason: "switchover requested".into(), demotion: None });
     });
     wake(&[&scene.first]).await;
     wait_released(&scene.cluster).await;

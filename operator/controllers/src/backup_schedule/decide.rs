@@ -129,7 +129,7 @@ fn explain_pause(pause: Pause) -> &'static str {
     match pause {
         Pause::Standby => "no backup is made of a standby; the next one follows its promotion",
         Pause::Hibernated => "no backup is made while the cluster hibernates; the next one follows when it wakes",
-        Pause::Retired => "no backup is made of a retired cluster",
+        Pause::Demoted => "no backup is made of a demoted cluster",
         Pause::Suspended => "no backup is made while the cluster is suspended",
     }
 }

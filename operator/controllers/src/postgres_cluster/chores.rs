@@ -5,13 +5,13 @@
 
 mod claim_settings;
 mod deliver_config;
+pub(super) mod demoted_claims;
 pub(super) mod expiry;
 mod lowered_limit;
 mod recovered_claims;
 mod refused_clients;
 mod refused_pods;
 mod replace;
-pub(super) mod retired_claims;
 mod sizes;
 
 use async_trait::async_trait;
@@ -20,13 +20,13 @@ use pgherd_crds::PostgresCluster;
 use self::{
     claim_settings::ApplyClaimSettings,
     deliver_config::DeliverConfig,
+    demoted_claims::NoteDemotion,
     expiry::WarnOfOverdueCopy,
     lowered_limit::WarnOfLoweredLimit,
     recovered_claims::NoteRecovery,
     refused_clients::TellRefusedClients,
     refused_pods::RetryRefusedPods,
     replace::{ReplacePods, accounts::ReplaceLockedOutPods},
-    retired_claims::NoteRetirement,
     sizes::ApplySizes,
 };
 use super::{apply::Applied, decide::Memory, observe::Observed, validate::ValidatedCluster};
@@ -61,7 +61,7 @@ pub(super) struct Chores {
     replace: ReplacePods,
     locked_out: ReplaceLockedOutPods,
     refused_pods: RetryRefusedPods,
-    retirement: NoteRetirement,
+    demotion: NoteDemotion,
     recovery: NoteRecovery,
     overdue: WarnOfOverdueCopy,
     refused_clients: TellRefusedClients,
@@ -81,7 +81,7 @@ impl Chores {
             &mut self.refused_pods,
         ];
         let always: [&mut dyn Chore; _] =
-            [&mut self.retirement, &mut self.recovery, &mut self.overdue, &mut self.refused_clients];
+            [&mut self.demotion, &mut self.recovery, &mut self.overdue, &mut self.refused_clients];
         let mut due = if follows_spec { Vec::from(of_spec) } else { Vec::new() };
         due.extend(always);
         for chore in due {

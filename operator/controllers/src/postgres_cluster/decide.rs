@@ -5,11 +5,11 @@
 
 pub mod bootstrap;
 pub mod changes;
+pub mod demoted_restart;
+pub mod demotion;
 pub mod memory;
 pub mod pins;
 pub mod plan;
-pub mod retirement;
-pub mod revival;
 pub mod routing;
 pub mod settle;
 mod stall;
@@ -78,7 +78,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     if cluster.instances == 0 {
         memory.changes.sleep();
         plan.replicas = 0;
-        plan.stalled = retirement::explain_missing_token(cluster, observed);
+        plan.stalled = demotion::explain_missing_token(cluster, observed);
         return plan;
     }
     if let Some(problem) = &observed.register_problem {
@@ -94,7 +94,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     let input = PlanInput { cluster, observed, view: &view, now };
     if unusable::plan_wal_volumes(&input, &mut plan)
         || standby::plan_standby(&input, memory, &mut plan)
-        || revival::plan_staying_down(&input, &mut plan)
+        || demoted_restart::plan_staying_down(&input, &mut plan)
     {
         return plan;
     }
@@ -105,8 +105,8 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     let is_changing = changes::plan_instead_of_failover(&input, memory, &mut plan);
     let Some(observation) = &memory.observation else { return plan };
     if is_changing {
-        // A primary whose disk is dead can't stop cleanly for a restore or a retirement.
-        if lease.register.awaits_restore() || lease.register.retirement().is_some() {
+        // A primary whose disk is dead can't stop cleanly for a restore or a demotion.
+        if lease.register.awaits_restore() || lease.register.demotion().is_some() {
             stall::plan_stall(&input, lease, observation, &mut plan);
         }
         return plan;
@@ -126,7 +126,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     plan_step(&input, step, &mut plan);
     stall::plan_stall(&input, lease, observation, &mut plan);
     changes::plan_behind_failover(&input, &mut memory.changes, &mut plan);
-    retirement::plan_beginning(&input, memory, &mut plan);
+    demotion::plan_beginning(&input, memory, &mut plan);
     // The status measures the time without writes from the last reconcile that saw the primary serve.
     let is_about_to_stop = view.primary().is_some() && observed.holder_pod().is_some_and(|pod| pod.terminating);
     if is_about_to_stop || settle::is_about_to_serve(&input) {

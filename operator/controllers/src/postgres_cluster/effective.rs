@@ -8,7 +8,7 @@
 //! | an agent is outdated, and the spec names no mode | the mode that the cluster has: [`fit_to_cluster`] |
 //! | the rollback of an upgrade has no [`LossOrder`] | the version and the image that the cluster has: [`fit_to_cluster`] |
 //!
-//! A stand-in keeps failovers working, and is never applied. A withdrawn order always counts, and a restore, an upgrade or a retirement
+//! A stand-in keeps failovers working, and is never applied. A withdrawn order always counts, and a restore, an upgrade or a demotion
 //! begins only from a valid spec. [`Limits`] says which other actions wait.
 
 mod held;

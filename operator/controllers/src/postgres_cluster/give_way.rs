@@ -124,7 +124,7 @@ mod tests {
     fn neither_a_switchover_nor_a_hibernation_counts_as_a_lost_primary() {
         let hibernated = Register { released: true, ..Register::default() };
         let failover = Register { seal_term: Term(1), ..hibernated.clone() };
-        let handover = Some(Handover { target: None, reason: "a rollout".into(), retirement: None });
+        let handover = Some(Handover { target: None, reason: "a rollout".into(), demotion: None });
         let switchover = Register { handover, ..failover.clone() };
         let is_lost = |register| is_primary_lost(register, Duration::ZERO, Slowdown::NONE);
         assert_eq!([&failover, &switchover, &hibernated].map(is_lost), [true, false, false]);

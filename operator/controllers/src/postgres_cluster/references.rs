@@ -49,7 +49,7 @@ pub fn observe_references(context: &Context, cluster: &PostgresCluster) -> Refer
         mounted_identities,
         kept_claims,
         recovery_notes,
-        handover_notes: notes.collect(),
+        demotion_notes: notes.collect(),
     }
 }
 

@@ -105,7 +105,7 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         standby: standby::build_standby(&input),
         outside_replica: outside_replica::build_outside_replica(&input),
         shutdown_checkpoint: standby::build_shutdown_checkpoint(&input),
-        handover: standby::build_handover(&input),
+        handover: standby::build_demotion_token(&input),
         restore,
         earlier_restore,
         upgrade: restore::build_upgrade(&input),

@@ -7,7 +7,7 @@ mod cloud;
 mod cluster;
 mod empty_start;
 mod extensions;
-pub mod former_retirement;
+pub mod former_demotion;
 mod image;
 mod initdb;
 mod keep_for;
@@ -166,8 +166,8 @@ pub fn validate_cluster(
         poolers: pooler::validate_poolers(spec, &mut problems).into_iter().filter(|_| standby.is_none()).collect(),
         relay: relay::validate_relay(spec, &mut problems),
         standby,
-        retired: standby::validate_retired(cluster, &mut problems),
-        former_retirement: former_retirement::find_former_retirement(cluster, references, &mut problems),
+        demoted: standby::validate_demoted(cluster, &mut problems),
+        former_demotion: former_demotion::find_former_demotion(cluster, references, &mut problems),
         closure: find_closure(cluster, references),
         lacks_recovery: closure::lacks_recovery(cluster, references),
         superuser_clients: spec.roles.iter().flatten().any(|role| is_superuser(&role.name)),

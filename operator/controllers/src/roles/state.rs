@@ -37,7 +37,7 @@ impl RoleState {
                 Err(Pause::Hibernated) => {
                     Self::Ready(Reason::Hibernated, "the role is applied when the cluster wakes".into())
                 }
-                Err(Pause::Retired) => Self::Ready(Reason::Retired, "a retired cluster applies no roles".into()),
+                Err(Pause::Demoted) => Self::Ready(Reason::Retired, "a demoted cluster applies no roles".into()),
                 Err(Pause::Suspended) => Self::Waiting(Reason::Suspended, format!("{why}, and is suspended")),
                 // A standby has yet to write the Secrets.
                 Err(Pause::Standby) | Ok(()) => Self::wait_for_cluster(why, cluster),

@@ -10,7 +10,7 @@ use crate::{
         record::{BackupLocation, StoreConfig},
         windows::Allowance,
     },
-    postgres::{handover_token::HandoverToken, hba::Admitted, lsn::Lsn},
+    postgres::{demotion_token::DemotionToken, hba::Admitted, lsn::Lsn},
 };
 
 /// How long the parts of failure detection take, in milliseconds.
@@ -269,9 +269,9 @@ pub struct InstanceConfig {
     /// Set until a standby cluster has been promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyConfig>,
-    /// The volumes were retired with this token, and are to serve again. The agents answer with a [`super::TokenFate`].
+    /// The cluster on these volumes was demoted with this token, and is to serve again. The agents answer with a [`super::TokenFate`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub former_token: Option<HandoverToken>,
+    pub former_token: Option<DemotionToken>,
     /// How an empty one is made.
     #[serde(default, skip_serializing_if = "InitdbOptions::is_usual")]
     pub initdb: InitdbOptions,

@@ -41,7 +41,7 @@ impl Default for ResumeConfig {
 pub enum Presence {
     /// It answers every knock, so silence means that it is lost.
     Serving,
-    /// It hibernates or retires, so silence means nothing.
+    /// It hibernates or is demoted, so silence means nothing.
     Resting,
     /// It has no record, so nobody takes over. One of its agents is too old to answer a knock.
     Withheld,

@@ -6,7 +6,7 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::postgres::{handover_token::HandoverToken, lsn::Lsn, shutdown::Shutdown, timeline::TimelineId};
+use crate::postgres::{demotion_token::DemotionToken, lsn::Lsn, shutdown::Shutdown, timeline::TimelineId};
 
 /// The recovery of [`super::Bootstrap::Recovery`] does not end by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,8 +41,9 @@ pub struct SourceServerConfig {
 pub enum Demand {
     /// A commit of this time, or a later one.
     Reached(Timestamp),
-    /// The last record of the retired source.
-    Handover(HandoverToken),
+    /// The last record of the demoted source.
+    #[serde(rename = "handover")]
+    DemotionToken(DemotionToken),
     /// The last record of a source server that the user has stopped.
     Shutdown(Shutdown),
 }
@@ -52,7 +53,7 @@ impl fmt::Display for Demand {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Reached(time) => write!(f, "reached {time}"),
-            Self::Handover(token) => write!(f, "handover {token}"),
+            Self::DemotionToken(token) => write!(f, "handover {token}"),
             Self::Shutdown(stop) => write!(f, "shutdown at {} on timeline {}", stop.checkpoint, stop.timeline.0),
         }
     }
@@ -187,7 +188,7 @@ pub enum Verdict {
     Refused(String),
 }
 
-/// What the archive of a retired cluster says about its token.
+/// What the archive of a demoted cluster says about its token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum TokenFate {

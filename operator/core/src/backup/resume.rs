@@ -22,7 +22,7 @@ pub struct CurrentDatabase {
     /// The other databases that this cluster has seen under its name. A database that is not listed may be newer.
     #[serde(default)]
     pub other_systems: BTreeSet<String>,
-    /// The cluster hibernates or is retired.
+    /// The cluster hibernates or is demoted.
     #[serde(default)]
     pub resting: bool,
     /// A reverted manifest must not run these restores again, also after all volumes were lost.
@@ -102,7 +102,7 @@ pub enum ResumeBlocker {
 pub enum Doubt {
     /// See [`CurrentDatabase::resting`].
     #[error(
-        "the cluster that owns this archive was hibernated or retired, so it may still exist, or its standby may have been promoted"
+        "the cluster that owns this archive was hibernated or demoted, so it may still exist, or its standby may have been promoted"
     )]
     Resting,
     /// See [`CurrentDatabase::other_systems`].

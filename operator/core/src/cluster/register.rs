@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
     cluster::{mark::Mark, proofs::ProvenEnd, rollback::Rollback, state::RoleState, used_restores::UsedRestores},
-    postgres::{handover_token::HandoverToken, lsn::Lsn, timeline::TimelineId},
+    postgres::{demotion_token::DemotionToken, lsn::Lsn, timeline::TimelineId},
 };
 
 /// Annotation of the Lease that holds the [`Register`] as JSON.
@@ -290,17 +290,17 @@ pub struct Handover {
     /// Why, for people: `switchover requested`, `node kn2 is being drained`.
     pub reason: String,
     /// Set if nobody is to follow the holder, because a standby takes over.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub retirement: Option<Retirement>,
+    #[serde(rename = "retirement", default, skip_serializing_if = "Option::is_none")]
+    pub demotion: Option<Demotion>,
 }
 
 /// Makes a handover the last one of its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Retirement {
+pub struct Demotion {
     /// Written by the holder, once it has stopped cleanly and the archive has all earlier WAL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub token: Option<HandoverToken>,
+    pub token: Option<DemotionToken>,
 }
 
 /// The one record of a failover: what any replica of the operator needs to go on with it, and what the status tells once it is complete.
@@ -468,7 +468,7 @@ impl Register {
     #[must_use]
     pub fn can_continue(&self) -> bool {
         let has_stopped = self.state() == RoleState::Released && self.shutdown_lsn.is_some() && self.timeline.is_some();
-        let is_planned = self.awaits_restore() || self.awaits_upgrade() || self.retirement().is_some();
+        let is_planned = self.awaits_restore() || self.awaits_upgrade() || self.demotion().is_some();
         has_stopped && !is_planned && (self.awaits_restart() || self.sets().all(|set| set.voters.is_empty()))
     }
 

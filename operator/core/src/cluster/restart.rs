@@ -19,7 +19,7 @@ impl Register {
     #[must_use]
     pub fn awaits_restart(&self) -> bool {
         let Some((handover, holder)) = self.handover.as_ref().zip(self.holder.as_ref()) else { return false };
-        let is_for_other_change = handover.retirement.is_some() || self.awaits_restore() || self.awaits_upgrade();
+        let is_for_other_change = handover.demotion.is_some() || self.awaits_restore() || self.awaits_upgrade();
         handover.target.as_ref() == Some(&holder.pod) && !is_for_other_change
     }
 }
@@ -28,7 +28,7 @@ impl Register {
 #[must_use]
 pub fn register_restarting(register: &Register) -> Option<Register> {
     let target = Some(register.holder.as_ref()?.pod.clone());
-    let handover = Handover { target, reason: "the primary restarts in place".to_owned(), retirement: None };
+    let handover = Handover { target, reason: "the primary restarts in place".to_owned(), demotion: None };
     let is_free = register.handover.is_none() && !register.is_sealing();
     is_free.then(|| Register { handover: Some(handover), ..register.clone() })
 }

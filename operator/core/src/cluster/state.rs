@@ -62,7 +62,7 @@ mod tests {
         assert_eq!(describe(&register), (RoleState::Unheld, false, false));
         register.holder = Some(Holder::default());
         assert_eq!(describe(&register), (RoleState::Held, false, false));
-        register.handover = Some(Handover { target: None, reason: String::new(), retirement: None });
+        register.handover = Some(Handover { target: None, reason: String::new(), demotion: None });
         assert_eq!(describe(&register), (RoleState::HandingOver, true, false));
         register.released = true;
         assert_eq!(describe(&register), (RoleState::Released, true, true));

@@ -179,7 +179,7 @@ fn mark(id: &str, order: &RestoreOrder, term: Option<Term>) -> RestoreMark {
 #[must_use]
 pub fn register_handed_over(register: &Register, target: Option<&str>, reason: &str) -> Option<Register> {
     let busy = register.state() != RoleState::Held;
-    let handover = Handover { target: target.map(str::to_owned), reason: reason.to_owned(), retirement: None };
+    let handover = Handover { target: target.map(str::to_owned), reason: reason.to_owned(), demotion: None };
     (!busy).then(|| Register { handover: Some(handover), ..register.clone() })
 }
 
@@ -233,7 +233,7 @@ mod tests {
             let register = Register {
                 holder: Some(holder("c-0", "u0", Some(voter(0).member))),
                 quorum: VoterSet { voters: (1..instances).map(voter).collect(), acks: 1 },
-                handover: Some(Handover { target: None, reason: String::new(), retirement: None }),
+                handover: Some(Handover { target: None, reason: String::new(), demotion: None }),
                 released,
                 ..Register::default()
             };

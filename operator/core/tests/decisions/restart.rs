@@ -3,10 +3,10 @@
 use pgherd_core::{
     agent_api::{InstanceStatus, Phase},
     cluster::{
+        demotion::register_demoting,
         promotions::may_be_namesake,
         register::{MemberId, Register, Term},
         restart::{PodStage, RestartInput, RestartStep, STALL_TIMEOUT_MS, decide_restart, register_restarting},
-        retirement::register_retiring,
         transitions::{register_continued, register_handed_over, register_sealed},
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
@@ -40,7 +40,7 @@ fn no_other_handover_counts_as_a_restart_and_its_stop_is_never_cut_short() {
     let (register, _) = cluster();
     let asked = register_restarting(&register).unwrap();
     assert!(asked.awaits_restart() && register.can_spare_holder(true) && !asked.can_spare_holder(true));
-    for other in [register_handed_over(&register, Some("c-1"), ""), register_retiring(&register)].map(Option::unwrap) {
+    for other in [register_handed_over(&register, Some("c-1"), ""), register_demoting(&register)].map(Option::unwrap) {
         assert!(!other.awaits_restart());
         assert_eq!(register_restarting(&other), None);
     }

@@ -65,7 +65,7 @@ const HINTS: [(&[&str], &str, &str); 20] = [
     (&["flush"], "This withdraws a switchover that is waiting", "kubectl annotate pgc CLUSTER pgherd.dev/switchover-"),
     (
         &["promote-cluster", "demote-cluster"],
-        "This promotes a standby, and can retire its source",
+        "This promotes a standby, and can demote its source",
         "kubectl pgherd take-over CLUSTER",
     ),
 ];

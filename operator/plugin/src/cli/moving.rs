@@ -16,13 +16,13 @@ pub(crate) struct TakeOver {
     /// A move from a running server: the output of pg_controldata for the stopped source, or - for standard input
     #[arg(long, value_name = "FILE", conflicts_with_all = ["reached", "handover", "from_context", "from_namespace"])]
     pub control_data: Option<PathBuf>,
-    /// A regional switchover: the token in status.handover of a source that is retired already
+    /// A regional switchover: the token in status.handover of a source that is demoted already
     #[arg(long, value_name = "TOKEN", conflicts_with_all = ["from_context", "from_namespace"])]
     pub handover: Option<String>,
-    /// A regional switchover: first retire the source in this context of the kubeconfig
+    /// A regional switchover: first demote the source in this context of the kubeconfig
     #[arg(long, value_name = "CONTEXT")]
     pub from_context: Option<String>,
-    /// A regional switchover: first retire the source in this namespace [default: as for the standby]
+    /// A regional switchover: first demote the source in this namespace [default: as for the standby]
     #[arg(long, value_name = "NAMESPACE", value_parser = parse_name)]
     pub from_namespace: Option<String>,
     /// With --dry-run: exit with 5 if it finds a blocker

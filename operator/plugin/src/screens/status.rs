@@ -66,7 +66,7 @@ pub(super) fn draw_verdict(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<Stri
     let ready =
         diagnosis.cluster.status.ready_instances.given().map(|ready| format!(", {ready} ready")).unwrap_or_default();
     let state = match diagnosis.state {
-        State::Stopped if is_retired(diagnosis.cluster) => format!("is retired{since}"),
+        State::Stopped if is_demoted(diagnosis.cluster) => format!("is demoted{since}"),
         State::Standby => format!("is a standby{ready}"),
         State::Stopped => format!("is stopped on purpose{since}"),
         State::New => format!("has no database yet{ready}"),
@@ -143,7 +143,7 @@ fn describe_last_backup(cluster: &Cluster, now: &Zoned) -> Option<String> {
     Some(format!("{}, {age} ago", last.name))
 }
 
-fn is_retired(cluster: &Cluster) -> bool {
+fn is_demoted(cluster: &Cluster) -> bool {
     cluster.spec.retired == Some(true)
 }
 
@@ -173,7 +173,7 @@ fn find_next(diagnosis: &Diagnosis<'_>) -> Option<String> {
     if describe_waits(diagnosis.cluster).is_some() {
         return Some(format!("kubectl pgherd explain {name}"));
     }
-    if is_retired(diagnosis.cluster) {
+    if is_demoted(diagnosis.cluster) {
         let show_token = format!("kubectl get pgc {name} -o jsonpath={{.status.handover}}");
         return diagnosis.cluster.status.handover.given().map(|_| show_token);
     }

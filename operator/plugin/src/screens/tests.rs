@@ -239,11 +239,11 @@ fn a_standby_is_well_without_a_primary_and_shows_how_far_it_is() {
 }
 
 #[test]
-fn a_retired_cluster_is_not_offered_to_be_woken() {
-    let mut retired = with(set(cluster(), "PrimaryAvailable=False Retired", 60, ""), json!({"handover": "pgherd1-A"}));
-    retired["spec"]["retired"] = json!(true);
-    let lines = draw(status, &retired);
-    assert_eq!(lines[0], "old is retired since 02:59 (60 s).");
+fn a_demoted_cluster_is_not_offered_to_be_woken() {
+    let mut demoted = with(set(cluster(), "PrimaryAvailable=False Retired", 60, ""), json!({"handover": "pgherd1-A"}));
+    demoted["spec"]["retired"] = json!(true);
+    let lines = draw(status, &demoted);
+    assert_eq!(lines[0], "old is demoted since 02:59 (60 s).");
     assert!(lines.last().unwrap().contains("status.handover"), "{lines:?}");
 }
 

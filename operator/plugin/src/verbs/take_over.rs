@@ -1,4 +1,4 @@
-//! `take-over`: promotes a standby. In a planned move it first retires the source, and carries the token.
+//! `take-over`: promotes a standby. In a planned move it first demotes the source, and carries the token.
 
 mod checks;
 mod control_data;
@@ -17,7 +17,7 @@ use self::{
     control_data::{follows_server, read_demand},
     foresight::observe_findings,
     losses::{UNKNOWN_LOSSES, observe_losses},
-    progress::judge_retirement,
+    progress::judge_demotion,
     proof::prove_replay,
     token::{Stage, build_note, note_token},
 };
@@ -67,7 +67,7 @@ async fn take_over(session: &Session, call: &TakeOver, standby: &Cluster) -> Res
             foresight::check_control_data(call, standby, &demand)?;
             demand
         }
-        (Some(token), _) => Demand::Handover(token.trim().to_owned()),
+        (Some(token), _) => Demand::DemotionToken(token.trim().to_owned()),
         (None, Some(text)) => Demand::Reached(time::parse_moment("--reached", "", text, &now)?),
         (None, None) if call.is_regional() => {
             return run_move(session, call, standby, &connect_source(session, call).await?).await;
@@ -107,42 +107,42 @@ async fn run_move(session: &Session, call: &TakeOver, standby: &Cluster, at_sour
         return resume_move(session, call, standby, at_source, &source).await;
     }
     check_pair(&source, standby)?;
-    let retire = Request::Retire { instances: source.spec.instances };
-    let is_retiring = retire.is_open(&source);
-    let later = Request::Promote(Demand::Handover("TOKEN".to_owned()));
-    if !is_retiring {
-        retire.check(&source)?;
+    let demote = Request::Demote { instances: source.spec.instances };
+    let is_being_demoted = demote.is_open(&source);
+    let later = Request::Promote(Demand::DemotionToken("TOKEN".to_owned()));
+    if !is_being_demoted {
+        demote.check(&source)?;
     }
     if change.dry_run {
-        let patches = json!({"source": retire.build_patch(&source), "standby": later.build_patch(standby)});
+        let patches = json!({"source": demote.build_patch(&source), "standby": later.build_patch(standby)});
         return session.print_object(&patches);
     }
-    check_sync(at_source, call, &source, &retire).await?;
+    check_sync(at_source, call, &source, &demote).await?;
     check_sync(session, call, standby, &later).await?;
     source_api.require("patch", CLUSTERS, source.name()).await?;
     session.api.require("patch", CLUSTERS, &change.name).await?;
-    // The primary of a source that is being retired may stop at any moment.
-    let primary = if is_retiring { None } else { find_primary(at_source, &source).await? };
+    // The primary of a source that is being demoted may stop at any moment.
+    let primary = if is_being_demoted { None } else { find_primary(at_source, &source).await? };
     confirm_move(session, change, standby, &source, primary).await?;
 
     let all_steps = async {
-        if !is_retiring {
+        if !is_being_demoted {
             prove_replay(session, &source, primary, standby).await?;
         }
         session.note_unfinished(
             "The source may have stopped. Run this command again to finish the regional switchover.".to_owned(),
         );
-        if !is_retiring {
-            session.submit_to(source_api, &source, &retire).await?;
+        if !is_being_demoted {
+            session.submit_to(source_api, &source, &demote).await?;
         }
-        let judge = async |source: &Cluster| judge_retirement(source);
-        let retired = wait::follow_in(session, source_api, CLUSTERS, source.name(), judge).await?;
-        hand_over(session, call, standby, source_api, &retired).await
+        let judge = async |source: &Cluster| judge_demotion(source);
+        let demoted = wait::follow_in(session, source_api, CLUSTERS, source.name(), judge).await?;
+        promote_with_token(session, call, standby, source_api, &demoted).await
     };
     wait::limit(session, all_steps).await
 }
 
-/// The source is retired already.
+/// The source is demoted already.
 async fn resume_move(
     session: &Session,
     call: &TakeOver,
@@ -151,12 +151,12 @@ async fn resume_move(
     source: &Cluster,
 ) -> Result<i32> {
     build_note(source, standby, Stage::Given)?;
-    let demand = Demand::Handover(source.status.handover.text().to_owned());
+    let demand = Demand::DemotionToken(source.status.handover.text().to_owned());
     if call.change.dry_run {
         return session.print_object(&Request::Promote(demand).build_patch(standby));
     }
     confirm_promotion(session, call, standby, &demand).await?;
-    hand_over(session, call, standby, &at_source.api, source).await
+    promote_with_token(session, call, standby, &at_source.api, source).await
 }
 
 /// None if the user may not run SQL there. A move works without that right, with weaker checks.
@@ -214,25 +214,27 @@ async fn confirm_promotion(session: &Session, call: &TakeOver, standby: &Cluster
             "It takes writes, and later commits of the source can be LOST. This does NOT stop the source: make sure that no client \
              writes to it. For a move without loss, add --from-context."
         }
-        Demand::Handover(_) => "It takes writes once it has proved that it has every commit of the retired source.",
+        Demand::DemotionToken(_) => {
+            "It takes writes once it has proved that it has every commit of the demoted source."
+        }
     };
     terminal::confirm_loss(change, &format!("{} {effect}", describe_reached(standby, &session.now()))).await
 }
 
-/// Promotes the standby with the token of its retired source.
-async fn hand_over(
+/// Promotes the standby with the token of its demoted source.
+async fn promote_with_token(
     session: &Session,
     call: &TakeOver,
     standby: &Cluster,
     source_api: &Api,
     source: &Cluster,
 ) -> Result<i32> {
-    // The source stays retired, whatever becomes of the promotion.
+    // The source stays demoted, whatever becomes of the promotion.
     if call.sync_suspended && find_gitops(&source.json).is_some() {
-        print_for_git(session, &source.json, &Request::Retire { instances: 0 }.build_patch(source))?;
+        print_for_git(session, &source.json, &Request::Demote { instances: 0 }.build_patch(source))?;
     }
     note_token(source_api, source.name(), standby, Stage::Given).await?;
-    let promoted = promote(session, standby, Demand::Handover(source.status.handover.text().to_owned())).await?;
+    let promoted = promote(session, standby, Demand::DemotionToken(source.status.handover.text().to_owned())).await?;
     if let Err(error) = note_token(source_api, source.name(), standby, Stage::Used).await {
         terminal::warn(&format!(
             "The regional switchover is complete, but the source could not be told that its token is used. {error}"

@@ -38,7 +38,7 @@ enum PresenceError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Part {
     Primary,
-    /// It holds the role while PostgreSQL is down, as during a retirement.
+    /// It holds the role while PostgreSQL is down, as during a demotion.
     StoppedHolder,
     Other,
 }

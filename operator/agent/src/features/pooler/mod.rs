@@ -243,7 +243,7 @@ mod tests {
         };
         let leading = Register { term: Term(2), seal_term: Term(2), holder: Some(holder), ..Register::default() };
         assert_eq!(find_leader(&leading).map(|holder| holder.pod.as_str()), Some("shop-0"));
-        let handover = Some(Handover { target: None, reason: String::new(), retirement: None });
+        let handover = Some(Handover { target: None, reason: String::new(), demotion: None });
         for moving in [
             Register { released: true, ..leading.clone() },
             Register { seal_term: Term(3), ..leading.clone() },

@@ -10,7 +10,7 @@ use pgherd_backup::{recovery_plan::PlannedEnd, wal};
 use pgherd_core::{
     backup::record::ClusterLocation,
     postgres::{
-        handover_token::HandoverToken,
+        demotion_token::DemotionToken,
         timeline::{TimelineHistory, TimelineId},
     },
 };
@@ -44,7 +44,7 @@ pub struct Feed {
     /// None while nothing may be fetched.
     pub(crate) source: watch::Sender<Option<RecoverySource>>,
     /// The token of a planned move, and the size of its segment.
-    last_segment: watch::Sender<Option<(HandoverToken, u64)>>,
+    last_segment: watch::Sender<Option<(DemotionToken, u64)>>,
     state: Mutex<State>,
 }
 
@@ -83,7 +83,7 @@ impl Feed {
     }
 
     /// Offers the segment of this token where the archive ends.
-    pub fn set_last_segment(&self, segment: Option<(HandoverToken, u64)>) {
+    pub fn set_last_segment(&self, segment: Option<(DemotionToken, u64)>) {
         if *self.last_segment.borrow() != segment {
             self.last_segment.send_replace(segment);
             self.ask_again();

@@ -122,7 +122,7 @@ fn keep(agent: &Agent, system_id: &str, last: &LastWal) -> Result<(), StepError>
         stage: FollowerStage::Following,
         history: end.history.clone(),
         reached: Reached { timeline: end.history.timeline, lsn: end.lsn, time: observe_time(agent, last) },
-        handover: None,
+        demotion_token: None,
         shutdown: None,
         discarded_after: None,
     };

@@ -6,7 +6,7 @@ use pgherd_core::{
         demand::{has_replayed, judge_time, judge_time_at_break, judge_token},
         following::ArchiveOutline,
     },
-    postgres::handover_token::HandoverToken,
+    postgres::demotion_token::DemotionToken,
 };
 
 use super::{
@@ -30,11 +30,15 @@ pub(super) async fn judge(
             None => judge_time(*time, &followed.reached),
         },
         Demand::Shutdown(stop) => judge_shutdown(agent, followed, watch, stop).await?,
-        Demand::Handover(token) if is_following => judge_handover(agent, followed, watch, token)?,
-        Demand::Handover(token) if followed.handover.as_ref() == Some(token) && followed.reached.lsn >= token.end() => {
+        Demand::DemotionToken(token) if is_following => judge_demotion_token(agent, followed, watch, token)?,
+        Demand::DemotionToken(token)
+            if followed.demotion_token.as_ref() == Some(token) && followed.reached.lsn >= token.end() =>
+        {
             Verdict::Met
         }
-        Demand::Handover(_) => Verdict::Pending("its data has left the source's history before the token".to_owned()),
+        Demand::DemotionToken(_) => {
+            Verdict::Pending("its data has left the source's history before the token".to_owned())
+        }
     };
     Ok(match verdict {
         Verdict::Met if is_following && agent.server.sample().is_none() => {
@@ -45,11 +49,11 @@ pub(super) async fn judge(
 }
 
 /// A token that was accepted stays so while the store is unreachable, and also after a restart.
-fn judge_handover(
+fn judge_demotion_token(
     agent: &Agent,
     followed: &mut Followed,
     watch: &SourceWatch,
-    token: &HandoverToken,
+    token: &DemotionToken,
 ) -> Result<Verdict, StepError> {
     let location = locate_source(agent, Some(&followed.system_id))?.cluster;
     let found = watch.found(&location).filter(|_| watch.is_recent());
@@ -58,15 +62,15 @@ fn judge_handover(
             Some(why) => Verdict::Refused(why),
             None => judge_token(token, &followed.system_id, &followed.reached, &look.outline),
         },
-        _ if followed.handover.as_ref() == Some(token) => Verdict::Met,
+        _ if followed.demotion_token.as_ref() == Some(token) => Verdict::Met,
         Some(Err(_)) => Verdict::Pending(format!(
             "the token can't be checked, because the source's archive can't be read. Repair what the condition Standby names. {OR_ACCEPT_LOSS}"
         )),
         None => Verdict::Pending("the token is being checked against the source's archive".to_owned()),
     };
     let accepted = (verdict == Verdict::Met).then(|| token.clone());
-    if followed.handover != accepted {
-        followed.handover.clone_from(&accepted);
+    if followed.demotion_token != accepted {
+        followed.demotion_token.clone_from(&accepted);
         followed.write(&agent.layout.pgdata)?;
     }
     agent.archive.feed.set_last_segment(accepted.zip(agent.server.last_sample().map(|sample| sample.segment_bytes)));
@@ -86,7 +90,7 @@ fn judge_handover(
     }))
 }
 
-fn find_missing(outline: &ArchiveOutline, followed: &Followed, token: &HandoverToken) -> Option<String> {
+fn find_missing(outline: &ArchiveOutline, followed: &Followed, token: &DemotionToken) -> Option<String> {
     let absent = outline.find_absent(outline.segment_of(followed.reached.lsn));
     (absent < outline.segment_of(token.begin())).then(|| name_archived(outline, absent))
 }

@@ -165,7 +165,7 @@ async fn download(
         stage: FollowerStage::Following,
         history: observe_history(&folder, backup.timeline),
         reached: Reached { timeline: backup.timeline, lsn: backup.stop_lsn, time },
-        handover: None,
+        demotion_token: None,
         shutdown: None,
         discarded_after: None,
     };

@@ -53,7 +53,7 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     if watch.note_demand(demand.as_ref()) {
         agent.hurry();
     }
-    let had_token = followed.handover.is_some();
+    let had_token = followed.demotion_token.is_some();
     let found = advance(agent, &mut followed, &mut watch).await;
     let verdict = match (&demand, &found) {
         (None, _) => None,
@@ -64,12 +64,13 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
         )),
         (Some(demand), Ok(_)) => Some(judge(agent, &mut followed, &mut watch, demand).await?),
     };
-    if !matches!(demand, Some(Demand::Handover(_))) {
+    if !matches!(demand, Some(Demand::DemotionToken(_))) {
         agent.archive.feed.set_last_segment(None);
     }
     let is_met = verdict == Some(Verdict::Met);
     // The source has stopped, so nobody can write until the replay has reached its last record.
-    let has_token = matches!(&demand, Some(Demand::Handover(token)) if followed.handover.as_ref() == Some(token));
+    let has_token =
+        matches!(&demand, Some(Demand::DemotionToken(token)) if followed.demotion_token.as_ref() == Some(token));
     if has_token {
         stream::held::release_all(agent, &followed).await;
     }

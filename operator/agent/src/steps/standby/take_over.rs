@@ -73,7 +73,7 @@ pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepErr
                 require_met(agent, &mut followed, &mut watch, &demand).await?;
             }
         }
-        if let Demand::Handover(token) = &demand {
+        if let Demand::DemotionToken(token) = &demand {
             use_token(agent, &mut followed, token).await.inspect_err(|_| watch.urge())?;
         }
         if let Demand::Shutdown(stop) = &demand {

@@ -10,7 +10,7 @@ use pgherd_backup::{
 use pgherd_core::{
     agent_api::{FollowerStage, TokenFate},
     backup::record::ClusterLocation,
-    postgres::handover_token::HandoverToken,
+    postgres::demotion_token::DemotionToken,
 };
 use tokio::time::{sleep, timeout};
 
@@ -35,19 +35,19 @@ pub(super) fn explain_used(agent: &Agent, user: &TokenUser) -> Option<String> {
             "the token has already promoted the standby {cluster} (UID {uid}). Remove promote, and name the archive of that cluster in \
              spec.bootstrap.recovery.from"
         ),
-        TokenUser::Source => "the source has taken the token back, in order to serve again. Remove promote, or retire the source again \
+        TokenUser::Source => "the source has taken the token back, in order to serve again. Remove promote, or demote the source again \
              and set its new token".to_owned(),
     })
 }
 
 /// Notes that this standby is promoted with the token. It fails only if another user was first: a standby needs no right to write there.
-pub(super) async fn use_token(agent: &Agent, followed: &mut Followed, token: &HandoverToken) -> Result<(), StepError> {
+pub(super) async fn use_token(agent: &Agent, followed: &mut Followed, token: &DemotionToken) -> Result<(), StepError> {
     let source = locate_source(agent, Some(&token.system_id()))?.cluster;
     match claim(&source, token, &describe_self(agent)).await.map(|user| explain_used(agent, &user)) {
         Ok(None) => {}
         Ok(Some(why)) => {
             // An accepted token would count again while the store is unreachable.
-            followed.handover = None;
+            followed.demotion_token = None;
             followed.write(&agent.layout.pgdata)?;
             // Without renewals the operator gives the promotion up.
             agent.lease.disarm().map_err(LeaseError::Fencer)?;
@@ -58,7 +58,7 @@ pub(super) async fn use_token(agent: &Agent, followed: &mut Followed, token: &Ha
     Ok(())
 }
 
-/// Takes back the token of a retired cluster that is to serve again, and shows what came of that.
+/// Takes back the token of a demoted cluster that is to serve again, and shows what came of that.
 pub async fn keep_withdrawing(agent: Arc<Agent>) {
     let mut configs = agent.config_changes();
     loop {
@@ -81,13 +81,13 @@ pub async fn keep_withdrawing(agent: Arc<Agent>) {
     }
 }
 
-/// A retired cluster that returns as a standby leaves its token alone.
+/// A demoted cluster that returns as a standby leaves its token alone.
 fn is_to_serve(agent: &Agent) -> bool {
     agent.config().standby.is_none()
         || agent.board.status().follower.is_some_and(|it| it.stage == FollowerStage::Promoted)
 }
 
-async fn withdraw(agent: &Agent, token: &HandoverToken) -> TokenFate {
+async fn withdraw(agent: &Agent, token: &DemotionToken) -> TokenFate {
     let config = agent.config();
     let Some(store) = config.store.clone() else { return TokenFate::Unknown("spec.backup is not set".to_owned()) };
     let archive = ClusterLocation { store, cluster: config.cluster.clone(), system_id: token.system_id() };
@@ -103,7 +103,7 @@ fn describe_self(agent: &Agent) -> TokenUser {
     TokenUser::Standby { cluster: format!("{}/{}", config.namespace, config.cluster), uid: config.uid.clone() }
 }
 
-async fn claim(archive: &ClusterLocation, token: &HandoverToken, user: &TokenUser) -> Result<TokenUser, String> {
+async fn claim(archive: &ClusterLocation, token: &DemotionToken, user: &TokenUser) -> Result<TokenUser, String> {
     let request = async {
         let store = ObjectStore::connect(&archive.store).await?.with_short_timeouts();
         claim_token(&store, archive, token, user).await

@@ -46,7 +46,7 @@ async fn change_order(primary: &Instance) {
 }
 
 async fn switch_over(cluster: &Cluster, from: &Instance, to: &Instance, term: u64) {
-    let handover = Handover { target: Some(to.agent.identity.pod.clone()), reason: "test".into(), retirement: None };
+    let handover = Handover { target: Some(to.agent.identity.pod.clone()), reason: "test".into(), demotion: None };
     cluster.register.edit(|register| register.handover = Some(handover));
     wake(&[from]).await;
     wait_released(cluster).await;

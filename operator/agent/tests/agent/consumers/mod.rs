@@ -47,7 +47,7 @@ async fn count_unconfirmed(primary: &Instance) -> i64 {
 }
 
 async fn ask_to_stop(cluster: &Cluster, primary: &Instance) {
-    let handover = Handover { target: None, reason: "switchover requested".into(), retirement: None };
+    let handover = Handover { target: None, reason: "switchover requested".into(), demotion: None };
     cluster.register.edit(|register| register.handover = Some(handover));
     wake(&[primary]).await;
 }

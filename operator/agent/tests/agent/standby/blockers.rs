@@ -1,6 +1,6 @@
 //! Neither a long transaction, a reader nor a short outage of the store keeps a standby from being promoted with all its rows.
 
-use pgherd_core::{agent_api::Demand, cluster::retirement::register_retiring};
+use pgherd_core::{agent_api::Demand, cluster::demotion::register_demoting};
 
 use super::site::{Site, catch_up, count, follower, insert};
 use crate::support::{
@@ -43,10 +43,10 @@ async fn an_accepted_token_ends_a_reader_that_blocks_the_replay() {
     reader.execute("BEGIN; TABLE public.rows; SELECT pg_wal_replay_pause()").await.unwrap();
     wait_write(&primary, "TRUNCATE public.rows; INSERT INTO public.rows VALUES (1)").await;
 
-    south.cluster.register.edit(|register| *register = register_retiring(register).unwrap());
+    south.cluster.register.edit(|register| *register = register_demoting(register).unwrap());
     wake(&[&primary]).await;
-    let token = wait_register(&south.cluster, "retired", |register| register.handover_token().cloned()).await;
-    north.demand(&[&one], Demand::Handover(token));
+    let token = wait_register(&south.cluster, "retired", |register| register.demotion_token().cloned()).await;
+    north.demand(&[&one], Demand::DemotionToken(token));
     north.choose(&[&one]).await;
     north.record(&one, &[&one]).await;
     assert_eq!(count(&one).await, 1);

@@ -4,8 +4,8 @@ use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::wal::segment_name;
 use pgherd_core::{
     agent_api::{Demand, InstanceStatus, Verdict},
-    cluster::{register::Register, retirement::register_retiring},
-    postgres::{handover_token::HandoverToken, lsn::Lsn},
+    cluster::{demotion::register_demoting, register::Register},
+    postgres::{demotion_token::DemotionToken, lsn::Lsn},
 };
 
 use super::site::{Site, catch_up, count, count_former, insert, wait_verdict};
@@ -17,13 +17,13 @@ use crate::{
     },
 };
 
-pub(super) async fn order_retirement(site: &Site, primary: &Instance) {
-    site.cluster.register.edit(|register| *register = register_retiring(register).unwrap());
+pub(super) async fn order_demotion(site: &Site, primary: &Instance) {
+    site.cluster.register.edit(|register| *register = register_demoting(register).unwrap());
     wake(&[primary]).await;
 }
 
-pub(super) async fn wait_token(site: &Site) -> HandoverToken {
-    wait_register(&site.cluster, "retired", |register| register.handover_token().cloned()).await
+pub(super) async fn wait_token(site: &Site) -> DemotionToken {
+    wait_register(&site.cluster, "retired", |register| register.demotion_token().cloned()).await
 }
 
 /// The cluster is deleted, and applied again over its volumes as a standby of `primary`, with an archive of its own.
@@ -52,8 +52,8 @@ async fn a_move_there_and_back_loses_no_row_and_makes_no_copy() {
         let followers: Vec<&Instance> = following.iter().collect();
         catch_up(followers[0], &serving[0]).await;
         wait_write(&serving[0], "INSERT INTO public.rows SELECT generate_series(1, 10)").await;
-        order_retirement(&from, &serving[0]).await;
-        to.demand(&followers, Demand::Handover(wait_token(&from).await));
+        order_demotion(&from, &serving[0]).await;
+        to.demand(&followers, Demand::DemotionToken(wait_token(&from).await));
         assert_eq!(to.choose(&followers).await, 0);
         to.record(followers[0], &followers).await;
         assert_eq!(count(followers[0]).await, rows);
@@ -85,11 +85,11 @@ async fn a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_mov
 
     south.minio.stop();
     wait_write(&primary, "INSERT INTO public.rows VALUES (1)").await;
-    order_retirement(&south, &primary).await;
+    order_demotion(&south, &primary).await;
     wait_for(&primary, "stopped without a token", |status| !status.postgres_up && status.archive.last_error.is_some())
         .await;
     wait_released(&south.cluster).await;
-    assert_eq!(south.cluster.register.view().register.handover_token(), None);
+    assert_eq!(south.cluster.register.view().register.demotion_token(), None);
     south.minio.start_again().await;
     let token = wait_token(&south).await;
 
@@ -98,7 +98,7 @@ async fn a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_mov
     let key = own_location(&primary.agent).unwrap().wal_key(&last);
     let withheld = store.get(&key).await.unwrap().unwrap();
     store.delete(&key).await.unwrap();
-    north.demand(&[], Demand::Handover(token));
+    north.demand(&[], Demand::DemotionToken(token));
     let one = north.start(0);
     wait_verdict(&one, |verdict| matches!(verdict, Verdict::Pending(why) if why.contains(&last))).await;
     store.put_if_absent(&key, withheld).await.unwrap();
@@ -122,8 +122,8 @@ async fn a_source_that_went_on_with_the_same_timeline_number_is_copied_anew_and_
     let (mut south, source) = Site::source(1).await;
     let mut north = Site::standby_of(&source[0], 1).await;
     let one = north.start(0);
-    order_retirement(&south, &source[0]).await;
-    north.demand(&[&one], Demand::Handover(wait_token(&south).await));
+    order_demotion(&south, &source[0]).await;
+    north.demand(&[&one], Demand::DemotionToken(wait_token(&south).await));
     north.choose(&[&one]).await;
     north.record(&one, &[&one]).await;
     insert(&one, 3).await;

@@ -11,12 +11,12 @@ use pgherd_core::{
         register::{Register, Term},
         standby::choice::register_taken_over,
     },
-    postgres::handover_token::HandoverToken,
+    postgres::demotion_token::DemotionToken,
 };
 use tokio::time::{sleep, timeout};
 
 use super::{
-    moves::{order_retirement, wait_token},
+    moves::{order_demotion, wait_token},
     site::{Site, catch_up, count_former, follower, insert, wait_verdict},
 };
 use crate::support::{
@@ -24,8 +24,8 @@ use crate::support::{
     takeover::{TIMEOUT, wait_for},
 };
 
-/// What the agent of a retired source finds out when it is to serve again.
-async fn withdraw(site: &mut Site, instance: &Instance, token: &HandoverToken) -> TokenFate {
+/// What the agent of a demoted source finds out when it is to serve again.
+async fn withdraw(site: &mut Site, instance: &Instance, token: &DemotionToken) -> TokenFate {
     site.cluster.config.former_token = Some(token.clone());
     site.deliver(&[instance]);
     wait_for(instance, "the token's fate", |status| status.token_fate.is_some()).await.token_fate.unwrap()
@@ -48,13 +48,13 @@ async fn a_used_token_promotes_no_second_standby_and_its_source_learns_of_it() {
     let (mut east, mut west) = (Site::standby_of(&primary, 1).await, Site::standby_of(&primary, 1).await);
     (east.cluster.config.uid, west.cluster.config.uid) = ("east".to_owned(), "west".to_owned());
     let (first, second) = (east.start(0), west.start(0));
-    order_retirement(&south, &primary).await;
+    order_demotion(&south, &primary).await;
     let token = wait_token(&south).await;
-    east.demand(&[&first], Demand::Handover(token.clone()));
+    east.demand(&[&first], Demand::DemotionToken(token.clone()));
     east.choose(&[&first]).await;
     east.record(&first, &[&first]).await;
 
-    west.demand(&[&second], Demand::Handover(token.clone()));
+    west.demand(&[&second], Demand::DemotionToken(token.clone()));
     assert_refused(&second, "already promoted the standby db/c (UID east)").await;
     assert_eq!(withdraw(&mut south, &primary, &token).await, TokenFate::UsedBy("db/c".to_owned()));
     for instance in [first, second, primary] {
@@ -69,9 +69,9 @@ async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody()
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
     let one = north.start(0);
-    order_retirement(&south, &primary).await;
+    order_demotion(&south, &primary).await;
     let token = wait_token(&south).await;
-    north.demand(&[&one], Demand::Handover(token.clone()));
+    north.demand(&[&one], Demand::DemotionToken(token.clone()));
     wait_verdict(&one, |verdict| *verdict == Verdict::Met).await;
     let chosen = register_taken_over(&Register::default(), &one.agent.board.status(), Term(0), 0);
 

@@ -26,7 +26,7 @@ pub fn build_instance_config(cluster: &ValidatedCluster, instances: u32) -> Inst
         revision: String::new(),
         uid: String::new(),
         awaits_masking: cluster.closure.is_some(),
-        former_token: cluster.former_retirement.as_ref().map(|former| former.token.clone()),
+        former_token: cluster.former_demotion.as_ref().map(|former| former.token.clone()),
         cluster: cluster.name.clone(),
         namespace: cluster.namespace.clone(),
         instances,

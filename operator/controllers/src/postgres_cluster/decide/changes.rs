@@ -29,11 +29,11 @@ pub use self::{
     rollout::{PodResize, PodRestart},
     switchover::{Answer, Request, SwitchoverStep},
 };
-use super::{Action, ChangeKind, Memory, Plan, PlanInput, holder_name, retirement, standby};
+use super::{Action, ChangeKind, Memory, Plan, PlanInput, demotion, holder_name, standby};
 
 /// Plans the changes that rule a failover out. True if one of them is under way: nothing else is decided then.
 pub(super) fn plan_instead_of_failover(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) -> bool {
-    if retirement::plan_stopping(input, memory, plan)
+    if demotion::plan_stopping(input, memory, plan)
         || restore::plan_restore(input, memory, plan)
         || upgrade::plan_upgrade(input, memory, plan)
     {

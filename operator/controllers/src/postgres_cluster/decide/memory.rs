@@ -10,7 +10,7 @@ use pgherd_core::cluster::{
 };
 use pgherd_crds::v1alpha1::postgres_cluster::LastFailover;
 
-use super::{changes::ChangesMemory, retirement::ArchiveGoal};
+use super::{changes::ChangesMemory, demotion::ArchiveGoal};
 use crate::{clock::Now, postgres_cluster::observe::Observed};
 
 /// What the decisions remember about one cluster.
@@ -36,7 +36,7 @@ pub struct Memory {
     pub attendance: Attendance,
     /// Since when a follower of a standby has met the demand of `promote`.
     pub demand_met_since_ms: Option<u64>,
-    /// What the archive of a cluster that is being retired has to reach.
+    /// What the archive of a cluster that is being demoted has to reach.
     pub archive_goal: Option<ArchiveGoal>,
     /// The part for planned changes.
     pub changes: ChangesMemory,

@@ -82,7 +82,7 @@ pub enum ChangeKind {
     Record,
     /// A change of voters begins, or ends.
     Voters,
-    /// A step of a restore in place, of a major upgrade, or of a retirement.
+    /// A step of a restore in place, of a major upgrade, or of a demotion.
     InPlace,
     /// The holder's stall is confirmed, or that confirmation is taken back.
     Stall,

@@ -651,7 +651,7 @@ fn a_request_that_meets_a_failover_is_refused_and_one_that_the_register_holds_is
     register.handover = Some(pgherd_core::cluster::register::Handover {
         target: Some("shop-1".into()),
         reason: "switchover requested".into(),
-        retirement: None,
+        demotion: None,
     });
     assert_eq!(refused(&register, "any"), [None]);
     assert_eq!(refused(&register, "shop-1"), [None]);

@@ -9,7 +9,7 @@ use super::LossOrder;
 use crate::postgres_cluster::{
     decide::{
         changes::{claims::find_claim_in_the_way, turn::find_turn},
-        retirement::count_retiring,
+        demotion::count_demoting,
     },
     observe::{Observed, outdated::list_outdated_agents},
     validate::{InstancesKept, PendingUpgrade, ValidatedCluster},
@@ -83,16 +83,16 @@ fn hold_upgraded(cluster: &ValidatedCluster, register: &Register) -> Option<Vali
     Some(held)
 }
 
-/// The cluster as it is worked on: while a hibernation, a retirement or a scale-down has to wait, it keeps the instances that it has.
+/// The cluster as it is worked on: while a hibernation, a demotion or a scale-down has to wait, it keeps the instances that it has.
 #[must_use]
 pub(in crate::postgres_cluster) fn keep_instances<'a>(
     cluster: &'a ValidatedCluster,
     observed: &Observed,
 ) -> Cow<'a, ValidatedCluster> {
-    if cluster.retired {
-        let instances = count_retiring(cluster, observed);
+    if cluster.demoted {
+        let instances = count_demoting(cluster, observed);
         if instances > 0 || cluster.instances > 0 {
-            let instances_kept = (instances > 0).then_some(InstancesKept::ForRetirement);
+            let instances_kept = (instances > 0).then_some(InstancesKept::ForDemotion);
             return Cow::Owned(ValidatedCluster { instances, instances_kept, ..cluster.clone() });
         }
     }
@@ -105,7 +105,7 @@ pub(in crate::postgres_cluster) fn keep_instances<'a>(
             (observed.template.replicas, InstancesKept::ForRestNote)
         }
         // Nothing ends these pods, so they still need failovers.
-        None if cluster.is_stand_in && cluster.instances == 0 && !cluster.retired && observed.template.replicas > 0 => {
+        None if cluster.is_stand_in && cluster.instances == 0 && !cluster.demoted && observed.template.replicas > 0 => {
             (observed.template.replicas, InstancesKept::ForInvalidSpec)
         }
         None => return Cow::Borrowed(cluster),

@@ -28,7 +28,7 @@ pub(super) fn follow_orders(
     } else {
         read_restore(spec)
     };
-    let stays_retired = stand_in.retired && (spec.retired == Some(true) || is_unread("spec.retired"));
+    let stays_demoted = stand_in.demoted && (spec.retired == Some(true) || is_unread("spec.retired"));
     let is_withdrawn = |upgrade: &&PendingUpgrade| {
         !asks_for_upgrade(spec, upgrade) && !is_unread("spec.version") && !is_unread("spec.updates")
     };
@@ -41,7 +41,7 @@ pub(super) fn follow_orders(
         suspended,
         restore,
         // A token that was shown can't be taken back.
-        retired: stays_retired || status.handover.is_some(),
+        demoted: stays_demoted || status.handover.is_some(),
         requests: Requests::of(object),
         generation: object.metadata.generation.unwrap_or_default(),
         status,

@@ -16,7 +16,7 @@ use crate::postgres_cluster::{
 
 const RESTORE: &str = "instances: 3, restore: {id: one}";
 const UPGRADE: &str = "instances: 3, version: 17, updates: {majorVersion: InPlace}";
-const RETIRE: &str = "instances: 0, retired: true";
+const DEMOTE: &str = "instances: 0, retired: true";
 const PLAIN: &str = "instances: 3";
 
 /// A cluster that serves with PostgreSQL 16, and has these fields in its spec.
@@ -87,15 +87,15 @@ fn a_cluster_is_suspended_and_resumed_while_its_spec_is_invalid() {
 }
 
 #[test]
-fn a_cluster_whose_retirement_or_hibernation_is_not_carried_out_keeps_its_instances() {
+fn a_cluster_whose_demotion_or_hibernation_is_not_carried_out_keeps_its_instances() {
     let mut seen = settled(at(1), "1", 1);
     seen.template.replicas = 3;
-    for (before, after) in [(RETIRE, PLAIN), ("instances: 0", PLAIN), (PLAIN, "instances: 0")] {
+    for (before, after) in [(DEMOTE, PLAIN), ("instances: 0", PLAIN), (PLAIN, "instances: 0")] {
         for cluster in stand_ins(before, after) {
-            assert_eq!((cluster.retired, fit_to_cluster(&cluster, &seen).instances), (false, 3), "{before} to {after}");
+            assert_eq!((cluster.demoted, fit_to_cluster(&cluster, &seen).instances), (false, 3), "{before} to {after}");
         }
     }
-    assert_eq!(stand_ins(RETIRE, RETIRE).map(|cluster| cluster.retired), [true; 2]);
+    assert_eq!(stand_ins(DEMOTE, DEMOTE).map(|cluster| cluster.demoted), [true; 2]);
 }
 
 #[test]

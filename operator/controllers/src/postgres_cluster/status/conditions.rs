@@ -8,6 +8,7 @@ mod cleanup;
 mod collations;
 mod current;
 mod damage;
+mod demoted_restart;
 mod empty_start;
 mod foreign_voters;
 mod former_server;
@@ -24,7 +25,6 @@ mod relay;
 mod replicas;
 mod resources;
 mod resume;
-mod revival;
 mod roles;
 mod scripts;
 mod slowness;
@@ -95,8 +95,8 @@ pub const BOUNDS: [(&str, Duration); 7] = [
     (RECONCILING, Duration::from_secs(60)),
 ];
 
-/// What a retired cluster says.
-const RETIRED: &str = "the cluster is retired, and its volumes stay";
+/// What a demoted cluster says.
+const DEMOTED: &str = "the cluster is demoted, and its volumes stay";
 
 /// So many databases or roles are named.
 const NAMED: usize = 10;
@@ -117,7 +117,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let unready = match input.cluster.instances {
         0 => stalled.clone().or_else(|| find_unended(input)),
         _ if is_standby => stalled.clone().or_else(|| standby::find_unready(input, members)),
-        _ if input.cluster.retired => {
+        _ if input.cluster.demoted => {
             stalled.clone().or_else(|| Some(why(Reason::Retiring, input.note().unwrap_or_default())))
         }
         _ => find_unready(input, &parts)
@@ -184,7 +184,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
 /// Conditions that have no part in `Ready`, and that a healthy cluster does not have.
 fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iterator<Item = Draft> {
     let warnings = [
-        revival::sole_writer(input).or_else(|| former_server::former_server_writes(input)),
+        demoted_restart::sole_writer(input).or_else(|| former_server::former_server_writes(input)),
         lost_commits::history_complete(input).or_else(|| standby::kept_commits(input)),
         data_intact(input, members),
         writes_alone::commits_replicated(input),

@@ -7,7 +7,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::{
 };
 
 use super::{input::StatusInput, way_back::build_way_back};
-use crate::postgres_cluster::decide::{retirement::find_token, standby::name_first_backup};
+use crate::postgres_cluster::decide::{demotion::find_token, standby::name_first_backup};
 
 const RENEW_AFTER_SECONDS: i64 = 5;
 
@@ -97,7 +97,7 @@ fn is_recent(known: &StandbyStatus, now: Timestamp) -> bool {
     time.is_some_and(|time| now.duration_since(time).as_secs().abs() < RENEW_AFTER_SECONDS)
 }
 
-pub(super) fn build_handover(input: &StatusInput<'_>) -> Option<String> {
+pub(super) fn build_demotion_token(input: &StatusInput<'_>) -> Option<String> {
     find_token(input.cluster, input.observed)
 }
 

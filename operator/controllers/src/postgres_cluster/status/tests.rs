@@ -629,7 +629,7 @@ fn the_outcome_of_a_switchover_is_told_from_the_register() {
     setup.cluster.status.switchover = Some(running.clone());
     let register = |setup: &mut StatusSetup| setup.observed.register.as_mut().unwrap().view.register.clone();
     let mut open = register(&mut setup);
-    open.handover = Some(Handover { target: None, reason: "why".into(), retirement: None });
+    open.handover = Some(Handover { target: None, reason: "why".into(), demotion: None });
     setup.observed.register.as_mut().unwrap().view.register = open.clone();
     assert_eq!(setup.status().switchover, Some(running));
     open.handover = None;

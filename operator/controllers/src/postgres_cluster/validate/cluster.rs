@@ -30,7 +30,7 @@ use serde_json::{Map, Value};
 
 use super::{
     Closure, ExtensionImages, PendingUpgrade, ValidatedMonitoring, ValidatedNetworkPolicy, ValidatedPooler,
-    ValidatedUpdates, former_retirement::FormerRetirement,
+    ValidatedUpdates, former_demotion::FormerDemotion,
 };
 use crate::context::declared_script::DeclaredScript;
 use crate::pod::{claims::ClaimSettings, extras::PodExtras, files::StoreSecrets};
@@ -90,9 +90,9 @@ pub struct ValidatedCluster {
     /// Fields of a standby's spec that take effect only after its promotion.
     pub awaits_promotion: Vec<&'static str>,
     /// `spec.retired` is set, or the status shows a token.
-    pub retired: bool,
-    /// An earlier cluster on the same volumes was retired.
-    pub former_retirement: Option<FormerRetirement>,
+    pub demoted: bool,
+    /// An earlier cluster on the same volumes was demoted.
+    pub former_demotion: Option<FormerDemotion>,
     /// Why its instances refuse all clients.
     pub closure: Option<Closure>,
     /// The spec asks for a recovery, and nothing shows yet that the data has come from it.
@@ -175,7 +175,7 @@ pub struct ValidatedCluster {
     pub rolled: Map<String, Value>,
     /// That is not as the user wrote it, but as it was before a rollout that stopped.
     pub is_put_back: bool,
-    /// The user's spec is invalid, and this one stands in for it. It is not applied, and begins no restore, upgrade or retirement.
+    /// The user's spec is invalid, and this one stands in for it. It is not applied, and begins no restore, upgrade or demotion.
     pub is_stand_in: bool,
     /// Why `instances` is more than the spec asks for.
     pub instances_kept: Option<InstancesKept>,
@@ -296,8 +296,8 @@ pub struct Scheduling {
 pub enum InstancesKept {
     /// Its hibernation waits until another change has ended.
     ForOtherChange,
-    /// It is being retired. It has no token yet, or a replica still replays the last WAL.
-    ForRetirement,
+    /// It is being demoted. It has no token yet, or a replica still replays the last WAL.
+    ForDemotion,
     /// It has yet to note in the object store that it stops on purpose.
     ForRestNote,
     /// The spec is invalid, so nothing stops them.

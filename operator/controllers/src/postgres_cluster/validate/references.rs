@@ -23,5 +23,5 @@ pub struct References {
     /// The annotation `pgherd.dev/recovery` of each claim that has it.
     pub recovery_notes: Vec<String>,
     /// The annotation `pgherd.dev/handover` of each claim that has it, by the claim's name.
-    pub handover_notes: BTreeMap<String, String>,
+    pub demotion_notes: BTreeMap<String, String>,
 }

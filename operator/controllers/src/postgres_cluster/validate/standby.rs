@@ -57,7 +57,7 @@ pub(super) fn validate_standby(cluster: &PostgresCluster, problems: &mut Problem
         generated_passwords: list_generated_passwords(spec),
     });
     match (&promote, &server) {
-        (Some(Demand::Handover(_)), Some(_)) => {
+        (Some(Demand::DemotionToken(_)), Some(_)) => {
             problems
                 .add(format!("{FIELD}.promote.handover"), "is for the standby of an archive: set controlData instead");
         }
@@ -99,7 +99,7 @@ fn validate_promote(promote: &Promote, problems: &mut Problems) -> Option<Demand
             problems.keep(&format!("{FIELD}.promote.controlData"), text.parse()).map(Demand::Shutdown)
         }
         (None, Some(token), None) => {
-            problems.keep(&format!("{FIELD}.promote.handover"), token.parse()).map(Demand::Handover)
+            problems.keep(&format!("{FIELD}.promote.handover"), token.parse()).map(Demand::DemotionToken)
         }
         _ => {
             problems.add(format!("{FIELD}.promote"), "give exactly one of reached, handover and controlData");
@@ -108,8 +108,8 @@ fn validate_promote(promote: &Promote, problems: &mut Problems) -> Option<Demand
     }
 }
 
-/// True if the cluster is to be retired, or is. A token that was shown outweighs the spec, which may have changed at the same moment.
-pub(super) fn validate_retired(cluster: &PostgresCluster, problems: &mut Problems) -> bool {
+/// True if the cluster is to be demoted, or is. A token that was shown outweighs the spec, which may have changed at the same moment.
+pub(super) fn validate_demoted(cluster: &PostgresCluster, problems: &mut Problems) -> bool {
     const FIELD: &str = "spec.retired";
     let (spec, is_asked) = (&cluster.spec, cluster.spec.retired == Some(true));
     let has_token = cluster.status.as_ref().is_some_and(|status| status.handover.is_some());
@@ -123,7 +123,7 @@ pub(super) fn validate_retired(cluster: &PostgresCluster, problems: &mut Problem
         problems.add(FIELD, "needs instances: 0, and backup.objectStore, from which the standby gets the WAL");
     }
     if is_asked && cluster.is_standby() {
-        problems.add(FIELD, "cannot be set on a standby, which has no primary to retire: remove it");
+        problems.add(FIELD, "cannot be set on a standby, which has no primary to demote: remove it");
     }
     has_token || (is_asked && spec.instances == 0 && spec.backup.is_some())
 }
@@ -167,7 +167,7 @@ mod tests {
         let following = refusal(PostgresClusterStatus { standby: Some(Default::default()), ..Default::default() });
         assert_eq!((following.problems[0].field.as_str(), following.watchable), (FIELD, None));
         let (handover, system_id) = (Some("token".to_owned()), Some("7".to_owned()));
-        let retired = refusal(PostgresClusterStatus { handover, system_id, ..Default::default() });
-        assert!(retired.watchable.unwrap().retired);
+        let demoted = refusal(PostgresClusterStatus { handover, system_id, ..Default::default() });
+        assert!(demoted.watchable.unwrap().demoted);
     }
 }

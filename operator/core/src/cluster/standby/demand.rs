@@ -5,12 +5,12 @@ use jiff::Timestamp;
 use super::following::ArchiveOutline;
 use crate::{
     agent_api::{Reached, Verdict},
-    postgres::handover_token::HandoverToken,
+    postgres::demotion_token::DemotionToken,
 };
 
 /// The way on after a token that does not fit.
 const TAKE_PRESENT: &str =
-    "Retire the source if it serves, and set its present status.handover. To stay a standby, remove promote";
+    "Demote the source if it serves, and set its present status.handover. To stay a standby, remove promote";
 
 /// Judges `promote.reached`.
 #[must_use]
@@ -40,7 +40,7 @@ pub fn judge_time_at_break(wanted: Timestamp, reached: &Reached, broken: &str) -
 
 /// Judges whether a token may be replayed: it must be the end of all that the follower and the archive know.
 #[must_use]
-pub fn judge_token(token: &HandoverToken, system_id: &str, reached: &Reached, archive: &ArchiveOutline) -> Verdict {
+pub fn judge_token(token: &DemotionToken, system_id: &str, reached: &Reached, archive: &ArchiveOutline) -> Verdict {
     if token.system_id() != system_id {
         return Verdict::Refused(format!(
             "the token is of another database (system identifier {}, but the standby has {system_id}). {TAKE_PRESENT}",
@@ -69,7 +69,7 @@ pub fn judge_token(token: &HandoverToken, system_id: &str, reached: &Reached, ar
 
 /// Whether the follower has replayed the token, and with it everything that the source has written.
 #[must_use]
-pub fn has_replayed(token: &HandoverToken, reached: &Reached) -> bool {
+pub fn has_replayed(token: &DemotionToken, reached: &Reached) -> bool {
     (reached.timeline, reached.lsn) == (token.timeline(), token.end())
 }
 
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
     use crate::{
         cluster::standby::following::tests::{BYTES, archive, first},
-        postgres::{handover_token::tests::token, lsn::Lsn, timeline::TimelineId},
+        postgres::{demotion_token::tests::token, lsn::Lsn, timeline::TimelineId},
     };
 
     fn reached(timeline: u32, lsn: u64) -> Reached {

@@ -50,7 +50,7 @@ pub(super) fn describe_reached(standby: &Cluster, now: &Zoned) -> String {
     )
 }
 
-/// A retirement can't be undone, so the source is stopped only if this standby can take its token at once.
+/// A demotion can't be undone, so the source is stopped only if this standby can take its token at once.
 pub(super) fn check_pair(source: &Cluster, standby: &Cluster) -> Result<()> {
     let (name, place) = (standby.name(), format!("{}/{}", source.namespace(), source.name()));
     let followed = Archive::of(standby, standby.recovery().and_then(|it| it.from.object_store.as_ref()));
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_is_retired_only_for_a_healthy_standby_of_its_own_archive() {
+    fn a_source_is_demoted_only_for_a_healthy_standby_of_its_own_archive() {
         check_pair(typed(&source()), typed(&standby())).unwrap();
         let refusal =
             |source: &Value, standby: &Value| check_pair(typed(source), typed(standby)).unwrap_err().to_string();

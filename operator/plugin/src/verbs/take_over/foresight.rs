@@ -52,7 +52,7 @@ pub(super) async fn observe_findings(session: &Session, call: &TakeOver, standby
     // The API server checks only the form of a demand.
     let demand = match follows_server(standby) {
         true => Demand::ControlData("CONTROL DATA".to_owned()),
-        false => Demand::Handover("pgherd1-TOKEN".to_owned()),
+        false => Demand::DemotionToken("pgherd1-TOKEN".to_owned()),
     };
     try_request(session, call, standby, &Request::Promote(demand), &mut findings).await;
     if call.is_regional() && !follows_server(standby) {
@@ -66,7 +66,7 @@ async fn observe_source(session: &Session, call: &TakeOver, standby: &Cluster, f
     let at_source = connect_source(session, call).await?;
     let source = at_source.api.get(CLUSTERS, standby.source()).await?;
     if source.status.handover.given().is_none() {
-        try_request(&at_source, call, &source, &Request::Retire { instances: 0 }, findings).await;
+        try_request(&at_source, call, &source, &Request::Demote { instances: 0 }, findings).await;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! How far a retirement and a promotion are. Pure.
+//! How far a demotion and a promotion are. Pure.
 
 use jiff::Zoned;
 use pgherd_crds::{
@@ -18,9 +18,9 @@ use crate::{
     wait::Step,
 };
 
-pub(super) fn judge_retirement(source: &Cluster) -> Result<Step> {
+pub(super) fn judge_demotion(source: &Cluster) -> Result<Step> {
     if source.status.handover.given().is_some() {
-        return Ok(Step::Done("the source is retired".to_owned()));
+        return Ok(Step::Done("the source is demoted".to_owned()));
     }
     if source.spec.retired != Some(true) {
         return Err(Error::Failed("spec.retired of the source was removed meanwhile.".to_owned()));
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn a_refusal_of_an_earlier_token_is_not_taken_for_ours() {
-        let demand = Demand::Handover("pgherd1-A".to_owned());
+        let demand = Demand::DemotionToken("pgherd1-A".to_owned());
         let mut refused = set(standby(), "Stalled=True PromotionRefused", 0, "the token is stale");
         refused["spec"]["bootstrap"]["recovery"]["target"]["standby"] = json!({"promote": {"handover": "pgherd1-A"}});
         assert_eq!(
@@ -87,13 +87,10 @@ mod tests {
     }
 
     #[test]
-    fn a_retirement_ends_with_its_token_or_with_its_blocker() {
-        let mut retiring = set(cluster(), "Stalled=True RetirementBlocked", 0, "WAL is not archived");
-        retiring["spec"]["retired"] = json!(true);
-        assert_eq!(judge_retirement(typed(&retiring)).unwrap_err().exit_code(), 5);
-        assert!(matches!(
-            judge_retirement(typed(&with(retiring, json!({"handover": "pgherd1-A"})))),
-            Ok(Step::Done(_))
-        ));
+    fn a_demotion_ends_with_its_token_or_with_its_blocker() {
+        let mut demoting = set(cluster(), "Stalled=True RetirementBlocked", 0, "WAL is not archived");
+        demoting["spec"]["retired"] = json!(true);
+        assert_eq!(judge_demotion(typed(&demoting)).unwrap_err().exit_code(), 5);
+        assert!(matches!(judge_demotion(typed(&with(demoting, json!({"handover": "pgherd1-A"})))), Ok(Step::Done(_))));
     }
 }

@@ -1,6 +1,6 @@
-//! Notes on the retired source which standby gets its token. This protects also where a standby may not write to the source's archive.
+//! Notes on the demoted source which standby gets its token. This protects also where a standby may not write to the source's archive.
 
-use pgherd_crds::{handover::HandoverNote, names::keys};
+use pgherd_crds::{demotion::DemotionNote, names::keys};
 use serde_json::{Value, json};
 
 use crate::{
@@ -26,11 +26,11 @@ pub(super) async fn note_token(api: &Api, source: &str, standby: &Cluster, stage
 
 /// The note as a merge patch of the source.
 pub(super) fn build_note(source: &Cluster, standby: &Cluster, stage: Stage) -> Result<Value> {
-    let not_retired = || Error::Refused(format!("the source {} is no longer retired.", source.name()));
-    let token = source.status.handover.given().ok_or_else(not_retired)?.to_owned();
+    let not_demoted = || Error::Refused(format!("the source {} is no longer demoted.", source.name()));
+    let token = source.status.handover.given().ok_or_else(not_demoted)?.to_owned();
     let name = format!("{}/{}", standby.namespace(), standby.name());
     let identity = format!("{name} ({})", standby.metadata.uid.text());
-    let known = source.annotation(keys::HANDOVER).map(str::parse::<HandoverNote>).transpose();
+    let known = source.annotation(keys::HANDOVER).map(str::parse::<DemotionNote>).transpose();
     let known = known
         .map_err(|error| Error::Refused(format!("the source's annotation {} is damaged: {error}", keys::HANDOVER)))?;
     let known = known.filter(|note| note.token == token).unwrap_or_default();
@@ -46,7 +46,7 @@ pub(super) fn build_note(source: &Cluster, standby: &Cluster, stage: Stage) -> R
             ),
         }));
     }
-    let note = HandoverNote {
+    let note = DemotionNote {
         token,
         given_to: Some(identity),
         used_by: known.used_by.or((stage == Stage::Used).then_some(name)),

@@ -170,7 +170,7 @@ async fn fill_incoming(
         stage: FollowerStage::Following,
         history: observe_history(&folder, timeline),
         reached: Reached { timeline, lsn: stop_lsn, time },
-        handover: None,
+        demotion_token: None,
         shutdown: None,
         discarded_after: None,
     };

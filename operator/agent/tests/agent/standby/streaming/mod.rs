@@ -11,7 +11,7 @@ use pgherd_test_kit::wait_until;
 
 use self::link::Link;
 use super::{
-    moves::{order_retirement, wait_token},
+    moves::{order_demotion, wait_token},
     site::{Site, catch_up, count, count_former, follower, insert, kill},
 };
 use crate::support::{
@@ -179,9 +179,9 @@ async fn a_regional_switchover_keeps_its_proof_and_a_promoted_copy_is_not_follow
     regions.link.lead_to(&primary);
     wait_streamed(&one, &primary).await;
     wait_write(&primary, INSERT).await;
-    order_retirement(&regions.south, &primary).await;
+    order_demotion(&regions.south, &primary).await;
     let token = wait_token(&regions.south).await;
-    regions.north.take_over(&[&one], Demand::Handover(token)).await;
+    regions.north.take_over(&[&one], Demand::DemotionToken(token)).await;
     assert_eq!(count(&one).await, 10);
     insert(&one, 1).await;
     one.terminate().await;

@@ -30,7 +30,7 @@ pub fn find_turn(cluster: &ValidatedCluster, observed: &Observed) -> Turn {
         (kind_of_rollout(observed), stage_of_rollout(cluster, observed)),
         (Change::Upgrade, register.and_then(|register| stage_of_upgrade(cluster, &observed.view_over(register)))),
         (Change::Migration, stage_of_migration(cluster)),
-        (Change::Retirement, (cluster.retired && cluster.instances > 0).then_some(Stage::Asked)),
+        (Change::Retirement, (cluster.demoted && cluster.instances > 0).then_some(Stage::Asked)),
     ];
     decide_turn(&stages.into_iter().filter_map(|(change, stage)| Some((change, stage?))).collect())
 }
@@ -45,7 +45,7 @@ fn stage_of_hibernation(cluster: &ValidatedCluster, observed: &Observed) -> Opti
     match cluster.instances {
         0 if observed.template.replicas == 0 => Some(Stage::Begun),
         0 => Some(Stage::Asked),
-        _ if cluster.instances_kept == Some(InstancesKept::ForRestNote) => (!cluster.retired).then_some(Stage::Asked),
+        _ if cluster.instances_kept == Some(InstancesKept::ForRestNote) => (!cluster.demoted).then_some(Stage::Asked),
         _ => (cluster.instances_kept == Some(InstancesKept::ForOtherChange) || was_asleep(cluster))
             .then_some(Stage::Asked),
     }

@@ -1,13 +1,13 @@
-//! The reconciles of a standby, and of a source that is retired.
+//! The reconciles of a standby, and of a source that is demoted.
 
 use pgherd_core::{
     agent_api::{FollowerStatus, Phase, Trouble, TroubleKind, Verdict},
     cluster::{
+        demotion::{register_demoted, register_demoting},
         register::Term,
-        retirement::{register_retired, register_retiring},
     },
     postgres::{
-        handover_token::{HandoverToken, MAX_TOKEN_BYTES},
+        demotion_token::{DemotionToken, MAX_TOKEN_BYTES},
         lsn::Lsn,
     },
 };
@@ -157,7 +157,7 @@ fn outdated_followers_restart_one_at_a_time() {
     assert_eq!(restarted(InstanceStatus { phase: Phase::Failed, ..follower(1, 9) }).as_deref(), Some("shop-1"));
 }
 
-fn retired() -> ValidatedCluster {
+fn demoted() -> ValidatedCluster {
     let store = "{objectStore: {endpoint: 'https://s3.example.org', bucket: south}}";
     let mut cluster = validated(&format!("{{instances: 0, retired: true, storage: {{size: 10Gi}}, backup: {store}}}"));
     cluster.status.system_id = Some(SYSTEM.into());
@@ -172,42 +172,42 @@ fn serving(change: impl FnOnce(&mut InstanceStatus)) -> Observed {
 }
 
 #[test]
-fn a_retired_cluster_serves_until_its_archive_has_caught_up() {
+fn a_demoted_cluster_serves_until_its_archive_has_caught_up() {
     let mut memory = Memory::default();
-    let failing = plan(&retired(), &serving(|status| status.archive.last_error = Some("down".into())), &mut memory);
+    let failing = plan(&demoted(), &serving(|status| status.archive.last_error = Some("down".into())), &mut memory);
     assert_eq!(
         (failing.replicas, failing.action, failing.stalled.unwrap().reason),
         (3, Action::Nothing, Reason::RetirementBlocked)
     );
-    assert_eq!(plan(&retired(), &serving(|_| ()), &mut memory).action, Action::Planned(PlannedAction::ArchiveNow));
-    assert_eq!(plan(&retired(), &serving(|_| ()), &mut memory).action, Action::Nothing);
+    assert_eq!(plan(&demoted(), &serving(|_| ()), &mut memory).action, Action::Planned(PlannedAction::ArchiveNow));
+    assert_eq!(plan(&demoted(), &serving(|_| ()), &mut memory).action, Action::Nothing);
     let level =
-        plan(&retired(), &serving(|status| status.archive.last_archived_lsn = Some(Lsn(0x400_0000))), &mut memory);
-    assert!(written(&level).unwrap().retirement().is_some());
+        plan(&demoted(), &serving(|status| status.archive.last_archived_lsn = Some(Lsn(0x400_0000))), &mut memory);
+    assert!(written(&level).unwrap().demotion().is_some());
 }
 
 #[test]
-fn a_retirement_does_not_begin_while_the_spec_is_invalid() {
+fn a_demotion_does_not_begin_while_the_spec_is_invalid() {
     let begins = |is_stand_in| {
-        let cluster = ValidatedCluster { is_stand_in, ..retired() };
+        let cluster = ValidatedCluster { is_stand_in, ..demoted() };
         plan(&cluster, &serving(|_| ()), &mut Memory::default()).action != Action::Nothing
     };
     assert_eq!([false, true].map(begins), [true, false]);
 }
 
 #[test]
-fn a_retirement_that_is_taken_back_in_time_is_withdrawn() {
+fn a_demotion_that_is_taken_back_in_time_is_withdrawn() {
     let mut seen = serving(|_| ());
     let register = &mut seen.register.as_mut().unwrap().view.register;
-    *register = register_retiring(register).unwrap();
+    *register = register_demoting(register).unwrap();
     assert_eq!(written(&plan(&validated(MINIMAL), &seen, &mut Memory::default())).unwrap().handover, None);
 }
 
 #[test]
-fn a_cluster_that_has_shown_a_token_or_was_applied_as_retired_runs_no_instance() {
-    let mut shown = ValidatedCluster { instances: 3, ..retired() };
+fn a_cluster_that_has_shown_a_token_or_was_applied_as_demoted_runs_no_instance() {
+    let mut shown = ValidatedCluster { instances: 3, ..demoted() };
     shown.status.handover = Some("token".to_owned());
-    let applied_again = ValidatedCluster { status: Default::default(), ..retired() };
+    let applied_again = ValidatedCluster { status: Default::default(), ..demoted() };
     for cluster in [shown, applied_again] {
         let plan = plan(&cluster, &serving(|_| ()), &mut Memory::default());
         assert_eq!((plan.replicas, plan.action), (0, Action::Nothing));
@@ -219,7 +219,7 @@ fn replicas_replay_the_last_wal_before_they_are_stopped() {
     // The beginning of a segment at 0/1000000, with one record of 114 bytes.
     let mut head = [0; MAX_TOKEN_BYTES];
     (head[4], head[11], head[40]) = (1, 1, 114);
-    let token = HandoverToken::of_segment(&head).unwrap();
+    let token = DemotionToken::of_segment(&head).unwrap();
     let (behind, end) = (Lsn(0x80_0000), token.end());
     for (received, replayed, is_streaming, is_blocked, kept) in [
         (end, behind, false, false, 3),
@@ -232,21 +232,21 @@ fn replicas_replay_the_last_wal_before_they_are_stopped() {
         let mut seen = serving(|status| status.postgres_up = false);
         let register = &mut seen.register.as_mut().unwrap().view.register;
         let stopped =
-            Register { released: true, shutdown_lsn: Some(token.begin()), ..register_retiring(register).unwrap() };
-        *register = register_retired(&stopped, stopped.term, &token).unwrap();
+            Register { released: true, shutdown_lsn: Some(token.begin()), ..register_demoting(register).unwrap() };
+        *register = register_demoted(&stopped, stopped.term, &token).unwrap();
         let status = seen.pods[1].answer.as_mut().unwrap();
         (status.received_lsn, status.replayed_lsn) = (received, replayed);
         status.receiver.take_if(|_| !is_streaming);
         status.health.replay_blocker = is_blocked.then(Default::default);
-        let plan = plan(&retired(), &seen, &mut Memory::default());
+        let plan = plan(&demoted(), &seen, &mut Memory::default());
         let case = format!("{received} {replayed} {is_streaming} {is_blocked}");
         assert_eq!((plan.replicas, plan.action), (kept, Action::Nothing), "{case}");
     }
 }
 
 #[test]
-fn a_retirement_behind_a_migration_is_blocked_until_the_user_ends_that() {
-    let mut cluster = retired();
+fn a_demotion_behind_a_migration_is_blocked_until_the_user_ends_that() {
+    let mut cluster = demoted();
     cluster.status.migration = Some(MigrationStatus { phase: MigrationPhase::Leading, ..MigrationStatus::default() });
     for (migration, stall) in [(Some(WritesGo::Here), Some(Reason::RetirementBlocked)), (None, None)] {
         cluster.migration = migration;

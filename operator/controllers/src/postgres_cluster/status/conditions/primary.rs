@@ -9,7 +9,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{Reason, v1alpha1::conditions::PRIMARY_AVAILABLE};
 
-use super::{Draft, RETIRED, StatusInput, cleanup::cleanup_proceeds, said, serving, slowness::explain_stall};
+use super::{DEMOTED, Draft, StatusInput, cleanup::cleanup_proceeds, said, serving, slowness::explain_stall};
 use crate::{
     condition::Status,
     postgres_cluster::{decide::changes::hibernation::was_asleep, observe::ObservedPod},
@@ -20,11 +20,11 @@ const TOLERATED_WAIT_MS: u64 = 3_000;
 
 pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
     let unavailable = |reason: Reason, message: String| Draft::new(PRIMARY_AVAILABLE, Status::False, reason, message);
-    if input.cluster.retired && input.cluster.instances == 0 {
-        return unavailable(Reason::Retired, RETIRED.to_owned());
+    if input.cluster.demoted && input.cluster.instances == 0 {
+        return unavailable(Reason::Retired, DEMOTED.to_owned());
     }
-    if input.observed.register().is_some_and(|register| register.retirement().is_some()) && !input.primary_available() {
-        return unavailable(Reason::Retiring, "the primary has stopped for the retirement".to_owned());
+    if input.observed.register().is_some_and(|register| register.demotion().is_some()) && !input.primary_available() {
+        return unavailable(Reason::Retiring, "the primary has stopped for the demotion".to_owned());
     }
     if input.cluster.instances == 0 {
         return unavailable(Reason::Hibernated, serving(0));

@@ -10,7 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{
-    Draft, RETIRED, StatusInput, Why,
+    DEMOTED, Draft, StatusInput, Why,
     parameters::name_refused,
     recovery_skipped, serving,
     volumes::{name_deletion, volumes_stay},
@@ -32,8 +32,8 @@ pub(super) struct Parts<'a> {
 /// True, with a reason for `kubectl get` where the cluster is not what its spec suggests.
 pub(super) fn build_ready(input: &StatusInput<'_>) -> Draft {
     let is_refused = |status: &InstanceStatus| status.is_primary && status.archive.refused;
-    if input.cluster.retired {
-        return Draft::new(READY, Status::True, Reason::Retired, RETIRED);
+    if input.cluster.demoted {
+        return Draft::new(READY, Status::True, Reason::Retired, DEMOTED);
     }
     if let Some(successor) = input.observed.leads_to.as_ref().filter(|_| input.cluster.instances > 0) {
         let message = format!("a migration has moved the writes to {successor}, and the Services lead there");
@@ -70,7 +70,7 @@ fn name_following(input: &StatusInput<'_>) -> Option<Reason> {
 /// What keeps a cluster from hibernating.
 pub(super) fn find_unended(input: &StatusInput<'_>) -> Option<Why> {
     let pods: Vec<&str> = input.observed.pods.iter().map(|pod| pod.name.as_str()).collect();
-    let reason = if input.cluster.retired { Reason::Retiring } else { Reason::Hibernating };
+    let reason = if input.cluster.demoted { Reason::Retiring } else { Reason::Hibernating };
     (!pods.is_empty()).then(|| why(reason, format!("waiting for {} to end", pods.join(", "))))
 }
 
@@ -116,7 +116,7 @@ fn find_held_scale_down(input: &StatusInput<'_>) -> Option<Why> {
         InstancesKept::ForRestNote => {
             Some(why(Reason::Hibernating, "the hibernation is being noted in the object store"))
         }
-        InstancesKept::ForOtherChange | InstancesKept::ForRetirement | InstancesKept::ForInvalidSpec => None,
+        InstancesKept::ForOtherChange | InstancesKept::ForDemotion | InstancesKept::ForInvalidSpec => None,
     }
 }
 

@@ -87,7 +87,7 @@ fn a_reconcile_that_is_still_failing_over_does_not_leave_the_cluster_ready() {
 fn a_switchover_raises_no_warning() {
     let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
     let before = setup.next();
-    setup.register().handover = Some(Handover { target: None, reason: "drain".into(), retirement: None });
+    setup.register().handover = Some(Handover { target: None, reason: "drain".into(), demotion: None });
     setup.register().released = true;
     setup.memory.last_failover =
         Some(LastFailover { planned: Some(true), to: "shop-1".into(), ..LastFailover::default() });

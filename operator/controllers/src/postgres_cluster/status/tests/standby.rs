@@ -1,7 +1,7 @@
 //! The status of a standby.
 
+mod demoted_restart;
 mod moving_in;
-mod revival;
 
 use pgherd_core::{
     agent_api::{Readiness, ReplicaLag, StreamReport, Trouble, TroubleKind},

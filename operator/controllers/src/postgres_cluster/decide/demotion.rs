@@ -4,8 +4,8 @@
 use pgherd_core::{
     cluster::{
         changes::Change,
+        demotion::{DemotionStep, decide_demotion},
         register::{Register, Term},
-        retirement::{RetirementStep, decide_retirement},
         state::RoleState,
         transitions::register_handover_withdrawn,
         view::receives,
@@ -37,12 +37,12 @@ pub struct ArchiveGoal {
 /// How many instances a cluster with `spec.retired` has to run. One that hibernates is woken, because only a primary can give a token.
 /// A cluster that has never served in this life stays down: its manifest may have been applied again after the move.
 #[must_use]
-pub fn count_retiring(cluster: &ValidatedCluster, observed: &Observed) -> u32 {
+pub fn count_demoting(cluster: &ValidatedCluster, observed: &Observed) -> u32 {
     let (status, register) = (&cluster.status, observed.register());
-    if register.and_then(Register::handover_token).is_some_and(|token| is_replayed_soon(observed, token.end())) {
+    if register.and_then(Register::demotion_token).is_some_and(|token| is_replayed_soon(observed, token.end())) {
         return observed.template.replicas;
     }
-    let is_open = |register: &Register| register.holder.is_some() && register.handover_token().is_none();
+    let is_open = |register: &Register| register.holder.is_some() && register.demotion_token().is_none();
     if status.handover.is_some() || status.system_id.is_none() || !register.is_some_and(is_open) {
         return 0;
     }
@@ -64,31 +64,31 @@ fn is_replayed_soon(observed: &Observed, end: Lsn) -> bool {
 /// The token that the status shows, or is about to show. Once shown, it never changes and never goes.
 #[must_use]
 pub fn find_token(cluster: &ValidatedCluster, observed: &Observed) -> Option<String> {
-    let of_register = || Some(observed.register()?.handover_token()?.to_string());
-    cluster.status.handover.clone().or_else(|| of_register().filter(|_| cluster.retired))
+    let of_register = || Some(observed.register()?.demotion_token()?.to_string());
+    cluster.status.handover.clone().or_else(|| of_register().filter(|_| cluster.demoted))
 }
 
-/// Says why a retired cluster that runs no instance has no token.
+/// Says why a demoted cluster that runs no instance has no token.
 pub(super) fn explain_missing_token(cluster: &ValidatedCluster, observed: &Observed) -> Option<Stall> {
     let has_token = find_token(cluster, observed).is_some();
     let message = "this cluster has no primary that could give a token. If its standby was promoted, delete it and apply it as a standby. \
-        Otherwise remove spec.retired, set spec.instances, and retire it once it is Ready";
-    (cluster.retired && !has_token).then(|| Stall::new(Reason::RetirementBlocked, message))
+        Otherwise remove spec.retired, set spec.instances, and demote it once it is Ready";
+    (cluster.demoted && !has_token).then(|| Stall::new(Reason::RetirementBlocked, message))
 }
 
-/// True if the primary stops for the retirement, or has stopped: nothing else is decided then.
+/// True if the primary stops for the demotion, or has stopped: nothing else is decided then.
 pub(super) fn plan_stopping(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> bool {
     let register = input.view.register;
-    if !input.cluster.retired {
-        let withdrawn = register.retirement().and_then(|_| register_handover_withdrawn(register));
+    if !input.cluster.demoted {
+        let withdrawn = register.demotion().and_then(|_| register_handover_withdrawn(register));
         let Some(register) = withdrawn.map(Box::new) else { return false };
         plan.action = Action::Change { register, kind: ChangeKind::InPlace };
         return true;
     }
     match decide(input, memory) {
-        Some(RetirementStep::Stopping) => plan.note = Some("the primary stops, and archives its last WAL".to_owned()),
-        Some(RetirementStep::Done) => plan.note = Some("the replicas replay the last WAL".to_owned()),
-        Some(RetirementStep::Unfinished(why)) => {
+        Some(DemotionStep::Stopping) => plan.note = Some("the primary stops, and archives its last WAL".to_owned()),
+        Some(DemotionStep::Done) => plan.note = Some("the replicas replay the last WAL".to_owned()),
+        Some(DemotionStep::Unfinished(why)) => {
             let message =
                 format!("the primary has stopped, but gives no token yet: {why}. It keeps trying. {WAY_BACK}");
             plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
@@ -100,28 +100,28 @@ pub(super) fn plan_stopping(input: &PlanInput<'_>, memory: &Memory, plan: &mut P
     true
 }
 
-/// Begins the retirement, once the spec is valid, the reconcile has nothing else to do and no other change runs.
+/// Begins the demotion, once the spec is valid, the reconcile has nothing else to do and no other change runs.
 pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) {
-    let is_asked = input.cluster.retired && !input.cluster.is_stand_in;
+    let is_asked = input.cluster.demoted && !input.cluster.is_stand_in;
     if !is_asked || plan.action != Action::Nothing || input.view.register.state() != RoleState::Held {
         return;
     }
     if let Some(why) = plan.changes.turn.why_waiting(Change::Retirement) {
         // Only the user ends a migration.
         if plan.changes.turn.running == Some(Change::Migration) && input.cluster.migration.is_some() {
-            let message = format!("the retirement has not begun, because {why}. {WAY_BACK}");
+            let message = format!("the demotion has not begun, because {why}. {WAY_BACK}");
             plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
         }
         plan.note = Some(why);
         return;
     }
     match decide(input, memory) {
-        Some(RetirementStep::Blocked(why)) => {
+        Some(DemotionStep::Blocked(why)) => {
             memory.archive_goal = None;
             let message = format!("the primary keeps serving, because it could give no token: {why}. {WAY_BACK}");
             plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
         }
-        Some(RetirementStep::Prove(lsn)) => {
+        Some(DemotionStep::Prove(lsn)) => {
             if find_goal(input, memory).is_none() {
                 memory.archive_goal =
                     Some(ArchiveGoal { term: input.view.register.term, lsn, set_at_ms: input.now.monotonic_ms });
@@ -130,7 +130,7 @@ pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &
             plan.note = Some("the primary serves until its archive has caught up".to_owned());
             plan.requeue_after_ms = POLL_MS;
         }
-        Some(RetirementStep::Order(register)) => {
+        Some(DemotionStep::Order(register)) => {
             memory.archive_goal = None;
             plan.action = Action::Change { register, kind: ChangeKind::InPlace };
         }
@@ -138,9 +138,9 @@ pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &
     }
 }
 
-fn decide(input: &PlanInput<'_>, memory: &Memory) -> Option<RetirementStep> {
+fn decide(input: &PlanInput<'_>, memory: &Memory) -> Option<DemotionStep> {
     let observation = memory.observation.as_ref()?;
-    Some(decide_retirement(input.view, observation, input.cluster.timings.take_over_ms, find_goal(input, memory)))
+    Some(decide_demotion(input.view, observation, input.cluster.timings.take_over_ms, find_goal(input, memory)))
 }
 
 fn find_goal(input: &PlanInput<'_>, memory: &Memory) -> Option<Lsn> {

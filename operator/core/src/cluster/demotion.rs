@@ -1,64 +1,64 @@
-//! Retiring a cluster, so that its standby can take over without loss.
+//! The demotion of a cluster, so that its standby can take over without loss.
 //!
 //! The primary proves that its archive has caught up, and is then asked to stop while its replicas still run. Its agent archives the rest, and
-//! writes the token into the register. Until then any fault leads to an ordinary failover, after which the retirement begins again.
+//! writes the token into the register. Until then any fault leads to an ordinary failover, after which the demotion begins again.
 
 use super::{
     observation::Observation,
-    register::{Register, Retirement, Term},
+    register::{Demotion, Register, Term},
     state::RoleState,
     transitions::register_handed_over,
     view::ClusterView,
 };
 use crate::{
     agent_api::InstanceStatus,
-    postgres::{handover_token::HandoverToken, lsn::Lsn},
+    postgres::{demotion_token::DemotionToken, lsn::Lsn},
 };
 
-/// A primary that has stopped cleanly may be silent for so many milliseconds. After that a replica takes over, and retires instead.
+/// A primary that has stopped cleanly may be silent for so many milliseconds. After that a replica takes over, and is demoted instead.
 const SILENCE_MS: u64 = 60_000;
 
 impl Register {
-    /// The retirement that is under way in this term.
+    /// The demotion that is under way in this term.
     #[must_use]
-    pub fn retirement(&self) -> Option<&Retirement> {
-        self.handover.as_ref()?.retirement.as_ref().filter(|_| !self.is_sealing())
+    pub fn demotion(&self) -> Option<&Demotion> {
+        self.handover.as_ref()?.demotion.as_ref().filter(|_| !self.is_sealing())
     }
 
-    /// The holder has stopped cleanly for a retirement, and stays down.
+    /// The holder has stopped cleanly for a demotion, and stays down.
     #[must_use]
-    pub fn has_stopped_to_retire(&self) -> bool {
-        self.retirement().is_some() && self.released && self.shutdown_lsn.is_some()
+    pub fn has_stopped_for_demotion(&self) -> bool {
+        self.demotion().is_some() && self.released && self.shutdown_lsn.is_some()
     }
 
-    /// The token of a complete retirement.
+    /// The token of a complete demotion.
     #[must_use]
-    pub fn handover_token(&self) -> Option<&HandoverToken> {
-        self.retirement()?.token.as_ref()
+    pub fn demotion_token(&self) -> Option<&DemotionToken> {
+        self.demotion()?.token.as_ref()
     }
 }
 
 /// The register in which the holder is asked to stop for good. None if it can't be asked now.
 #[must_use]
-pub fn register_retiring(register: &Register) -> Option<Register> {
-    let mut next = register_handed_over(register, Some(&register.holder.as_ref()?.pod), "the cluster is retired")?;
-    next.handover.as_mut()?.retirement = Some(Retirement::default());
+pub fn register_demoting(register: &Register) -> Option<Register> {
+    let mut next = register_handed_over(register, Some(&register.holder.as_ref()?.pod), "the cluster is demoted")?;
+    next.handover.as_mut()?.demotion = Some(Demotion::default());
     Some(next)
 }
 
 /// The register with the token. None unless the token is the record with which the holder of `term` has stopped, and nobody replaces it.
 #[must_use]
-pub fn register_retired(register: &Register, term: Term, token: &HandoverToken) -> Option<Register> {
+pub fn register_demoted(register: &Register, term: Term, token: &DemotionToken) -> Option<Register> {
     let fits =
-        register.term == term && register.has_stopped_to_retire() && register.shutdown_lsn == Some(token.begin());
+        register.term == term && register.has_stopped_for_demotion() && register.shutdown_lsn == Some(token.begin());
     let mut next = fits.then(|| register.clone())?;
-    next.handover.as_mut()?.retirement = Some(Retirement { token: Some(token.clone()) });
+    next.handover.as_mut()?.demotion = Some(Demotion { token: Some(token.clone()) });
     Some(next)
 }
 
-/// The next step of a cluster that is to be retired.
+/// The next step of a cluster that is to be demoted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RetirementStep {
+pub enum DemotionStep {
     /// The cluster needs a primary first, by the ordinary rules.
     NeedsPrimary,
     /// The primary keeps serving until a person has removed this blocker.
@@ -75,43 +75,41 @@ pub enum RetirementStep {
     Done,
 }
 
-/// Decides. `goal` is the position of the last [`RetirementStep::Prove`] in this term.
+/// Decides. `goal` is the position of the last [`DemotionStep::Prove`] in this term.
 #[must_use]
-pub fn decide_retirement(
+pub fn decide_demotion(
     view: &ClusterView<'_>,
     observation: &Observation,
     take_over_ms: u64,
     goal: Option<Lsn>,
-) -> RetirementStep {
+) -> DemotionStep {
     let register = view.register;
     match register.state() {
-        _ if register.handover_token().is_some() => RetirementStep::Done,
-        _ if register.has_stopped_to_retire() => await_token(view, observation),
-        RoleState::HandingOver
-            if register.retirement().is_some() && observation.lease_unchanged_ms() < take_over_ms =>
-        {
-            RetirementStep::Stopping
+        _ if register.demotion_token().is_some() => DemotionStep::Done,
+        _ if register.has_stopped_for_demotion() => await_token(view, observation),
+        RoleState::HandingOver if register.demotion().is_some() && observation.lease_unchanged_ms() < take_over_ms => {
+            DemotionStep::Stopping
         }
-        _ => match view.admitting_primary().zip(register_retiring(register)) {
+        _ => match view.admitting_primary().zip(register_demoting(register)) {
             Some((primary, next)) if register.timeline.is_some() => match find_blocker(view, primary) {
-                Some(why) => RetirementStep::Blocked(why),
+                Some(why) => DemotionStep::Blocked(why),
                 None if goal.is_some() && primary.archive.last_archived_lsn > goal => {
-                    RetirementStep::Order(Box::new(next))
+                    DemotionStep::Order(Box::new(next))
                 }
-                None => RetirementStep::Prove(primary.received_lsn),
+                None => DemotionStep::Prove(primary.received_lsn),
             },
-            _ => RetirementStep::NeedsPrimary,
+            _ => DemotionStep::NeedsPrimary,
         },
     }
 }
 
 /// A new pod on the holder's volume finishes the work as well.
-fn await_token(view: &ClusterView<'_>, observation: &Observation) -> RetirementStep {
+fn await_token(view: &ClusterView<'_>, observation: &Observation) -> DemotionStep {
     let is_holder = |status: &&InstanceStatus| status.member.as_ref().is_some_and(|it| view.register.is_holder(it));
     match view.pods.values().filter_map(|pod| pod.status).find(is_holder) {
-        Some(status) => status.archive.last_error.clone().map_or(RetirementStep::Stopping, RetirementStep::Unfinished),
-        None if observation.lease_unchanged_ms() < SILENCE_MS => RetirementStep::Stopping,
-        None => RetirementStep::NeedsPrimary,
+        Some(status) => status.archive.last_error.clone().map_or(DemotionStep::Stopping, DemotionStep::Unfinished),
+        None if observation.lease_unchanged_ms() < SILENCE_MS => DemotionStep::Stopping,
+        None => DemotionStep::NeedsPrimary,
     }
 }
 
@@ -134,7 +132,7 @@ mod tests {
     use super::*;
     use crate::{
         cluster::{transitions::register_sealed, view::PodView},
-        postgres::handover_token::tests::token,
+        postgres::demotion_token::tests::token,
     };
 
     fn held() -> Register {
@@ -143,7 +141,7 @@ mod tests {
     }
 
     fn stopped() -> Register {
-        Register { released: true, shutdown_lsn: Some(token(1, 0x1000).begin()), ..register_retiring(&held()).unwrap() }
+        Register { released: true, shutdown_lsn: Some(token(1, 0x1000).begin()), ..register_demoting(&held()).unwrap() }
     }
 
     fn primary() -> InstanceStatus {
@@ -159,19 +157,19 @@ mod tests {
         status: Option<&InstanceStatus>,
         unchanged_ms: u64,
         goal: Option<u64>,
-    ) -> RetirementStep {
+    ) -> DemotionStep {
         let view = ClusterView { register, pods: [("a", PodView { uid: "u", status })].into() };
         let mut observation = Observation::of_renewal("v", 0);
         observation.now_ms = unchanged_ms;
-        decide_retirement(&view, &observation, 12_000, goal.map(Lsn))
+        decide_demotion(&view, &observation, 12_000, goal.map(Lsn))
     }
 
     #[test]
     fn the_primary_is_stopped_only_after_a_new_segment_has_reached_the_archive() {
         let decide = |status: &InstanceStatus, goal| decide(&held(), Some(status), 0, goal);
-        assert_eq!(decide(&primary(), None), RetirementStep::Prove(Lsn(0x800)));
-        assert_eq!(decide(&primary(), Some(0x800)), RetirementStep::Prove(Lsn(0x800)));
-        assert!(matches!(decide(&primary(), Some(0x700)), RetirementStep::Order(next) if next.retirement().is_some()));
+        assert_eq!(decide(&primary(), None), DemotionStep::Prove(Lsn(0x800)));
+        assert_eq!(decide(&primary(), Some(0x800)), DemotionStep::Prove(Lsn(0x800)));
+        assert!(matches!(decide(&primary(), Some(0x700)), DemotionStep::Order(next) if next.demotion().is_some()));
         let blockers: [fn(&mut InstanceStatus); 3] = [
             |it| it.agent_version = None,
             |it| it.archive.left_over = 1,
@@ -180,28 +178,28 @@ mod tests {
         for blocker in blockers {
             let mut status = primary();
             blocker(&mut status);
-            assert!(matches!(decide(&status, Some(0x700)), RetirementStep::Blocked(_)), "{status:?}");
+            assert!(matches!(decide(&status, Some(0x700)), DemotionStep::Blocked(_)), "{status:?}");
         }
     }
 
     #[test]
     fn a_primary_that_is_lost_on_the_way_is_replaced() {
-        let asked = register_retiring(&held()).unwrap();
-        assert_eq!(decide(&asked, None, 11_000, None), RetirementStep::Stopping);
-        assert_eq!(decide(&asked, None, 12_000, None), RetirementStep::NeedsPrimary);
+        let asked = register_demoting(&held()).unwrap();
+        assert_eq!(decide(&asked, None, 11_000, None), DemotionStep::Stopping);
+        assert_eq!(decide(&asked, None, 12_000, None), DemotionStep::NeedsPrimary);
         let crashed = Register { shutdown_lsn: None, ..stopped() };
-        assert_eq!(decide(&crashed, Some(&primary()), 0, None), RetirementStep::NeedsPrimary);
-        assert_eq!(decide(&stopped(), Some(&primary()), SILENCE_MS, None), RetirementStep::Stopping);
-        assert_eq!(decide(&stopped(), None, SILENCE_MS, None), RetirementStep::NeedsPrimary);
+        assert_eq!(decide(&crashed, Some(&primary()), 0, None), DemotionStep::NeedsPrimary);
+        assert_eq!(decide(&stopped(), Some(&primary()), SILENCE_MS, None), DemotionStep::Stopping);
+        assert_eq!(decide(&stopped(), None, SILENCE_MS, None), DemotionStep::NeedsPrimary);
     }
 
     #[test]
     fn a_token_counts_only_for_the_last_record_of_a_holder_that_nobody_replaces() {
-        let retired = register_retired(&stopped(), Term(1), &token(1, 0x1000)).unwrap();
-        assert_eq!(decide(&retired, None, SILENCE_MS, None), RetirementStep::Done);
-        assert_eq!(register_sealed(&retired).handover_token(), None);
-        assert_eq!(register_retired(&stopped(), Term(1), &token(1, 0x2000)), None);
-        assert_eq!(register_retired(&stopped(), Term(2), &token(1, 0x1000)), None);
-        assert_eq!(register_retired(&register_sealed(&stopped()), Term(1), &token(1, 0x1000)), None);
+        let demoted = register_demoted(&stopped(), Term(1), &token(1, 0x1000)).unwrap();
+        assert_eq!(decide(&demoted, None, SILENCE_MS, None), DemotionStep::Done);
+        assert_eq!(register_sealed(&demoted).demotion_token(), None);
+        assert_eq!(register_demoted(&stopped(), Term(1), &token(1, 0x2000)), None);
+        assert_eq!(register_demoted(&stopped(), Term(2), &token(1, 0x1000)), None);
+        assert_eq!(register_demoted(&register_sealed(&stopped()), Term(1), &token(1, 0x1000)), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Whether the volumes of a retired cluster may serve again (I17). They may not if its token is known to be used, or while its
+//! Whether the volumes of a demoted cluster may serve again (I17). They may not if its token is known to be used, or while its
 //! archive can't be asked. Nothing can prove that a token is unused, because a standby may be unable to say so. So in every other case
 //! the cluster starts, and its status warns.
 
@@ -10,32 +10,32 @@ use crate::postgres_cluster::{
     observe::Observed,
     validate::{
         ValidatedCluster,
-        former_retirement::{Consent, FormerRetirement},
+        former_demotion::{Consent, FormerDemotion},
     },
 };
 
-/// A former retirement, together with what the agents have read in the archive.
+/// A former demotion, together with what the agents have read in the archive.
 #[derive(Clone, Copy, Debug)]
-pub struct Revival<'a> {
-    pub former: &'a FormerRetirement,
+pub struct DemotedRestart<'a> {
+    pub former: &'a FormerDemotion,
     /// The standby that is known to have been promoted.
     pub used_by: Option<&'a String>,
-    /// The register names a primary that is not the retired one.
+    /// The register names a primary that is not the demoted one.
     pub has_begun: bool,
 }
 
-impl<'a> Revival<'a> {
-    /// None unless the volumes were retired.
+impl<'a> DemotedRestart<'a> {
+    /// None unless the cluster on the volumes was demoted.
     #[must_use]
     pub fn of(cluster: &'a ValidatedCluster, observed: &'a Observed) -> Option<Self> {
-        let former = cluster.former_retirement.as_ref()?;
+        let former = cluster.former_demotion.as_ref()?;
         let in_archive = list_fates(observed).find_map(|fate| match fate {
             TokenFate::UsedBy(standby) => Some(standby),
             TokenFate::Withdrawn | TokenFate::Unknown(_) => None,
         });
         let has_begun = observed
             .register()
-            .is_some_and(|register| register.holder.is_some() && register.handover_token().is_none());
+            .is_some_and(|register| register.holder.is_some() && register.demotion_token().is_none());
         Some(Self { former, used_by: former.used_by.as_ref().or(in_archive), has_begun })
     }
 
@@ -66,26 +66,28 @@ fn find_doubt(observed: &Observed) -> Option<&String> {
 
 /// True if no primary may be chosen. A primary that serves already is never stopped here, because clients may depend on it by now.
 pub(super) fn plan_staying_down(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
-    let Some(revival) = Revival::of(input.cluster, input.observed).filter(|it| !it.has_begun) else { return false };
-    match revival.used_by {
-        Some(standby) if !revival.is_accepted() => {
+    let Some(restart) = DemotedRestart::of(input.cluster, input.observed).filter(|it| !it.has_begun) else {
+        return false;
+    };
+    match restart.used_by {
+        Some(standby) if !restart.is_accepted() => {
             let message = format!(
-                "the cluster on these volumes was retired, and the standby {standby} was promoted, so it does not start again. Delete \
+                "the cluster on these volumes was demoted, and the standby {standby} was promoted, so it does not start again. Delete \
                  this PostgresCluster, and apply it as a standby. Only if {standby} is gone, and you give up all its commits, annotate {}",
-                revival.name_annotation()
+                restart.name_annotation()
             );
             plan.stalled = Some(Stall::new(Reason::TakenOver, message));
         }
         None if list_fates(input.observed).next().is_none() => {
-            plan.note = Some("the cluster on these volumes was retired; waiting until an instance has asked the archive whether a standby was promoted".to_owned());
+            plan.note = Some("the cluster on these volumes was demoted; waiting until an instance has asked the archive whether a standby was promoted".to_owned());
         }
-        None if !revival.is_accepted()
+        None if !restart.is_accepted()
             && let Some(why) = find_doubt(input.observed) =>
         {
             let message = format!(
-                "the cluster on these volumes was retired, and its archive can't tell whether a standby was promoted: {why}. It starts \
+                "the cluster on these volumes was demoted, and its archive can't tell whether a standby was promoted: {why}. It starts \
                  once the archive answers. If you are sure that no standby was promoted, annotate {}",
-                revival.name_annotation()
+                restart.name_annotation()
             );
             plan.stalled = Some(Stall::new(Reason::TokenUnchecked, message));
         }

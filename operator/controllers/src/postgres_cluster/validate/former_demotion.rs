@@ -1,23 +1,23 @@
 //! A PostgresCluster can be deleted and created again without `spec.retired`, which no rule of the API server can refuse. So the volume
-//! claims remember the retirement.
+//! claims remember the demotion.
 
 use kube::ResourceExt;
-use pgherd_core::postgres::handover_token::HandoverToken;
-use pgherd_crds::{PostgresCluster, PostgresClusterStatus, handover::HandoverNote, names::keys};
+use pgherd_core::postgres::demotion_token::DemotionToken;
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, demotion::DemotionNote, names::keys};
 
 use super::{Problems, References};
 
-/// The retirement of an earlier PostgresCluster on the same volumes.
+/// The demotion of an earlier PostgresCluster on the same volumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FormerRetirement {
-    pub token: HandoverToken,
+pub struct FormerDemotion {
+    pub token: DemotionToken,
     /// The standby that is known to have been promoted with the token.
     pub used_by: Option<String>,
     /// What the annotation `pgherd.dev/retirement` says about this very token.
     pub consent: Option<Consent>,
 }
 
-/// Why the user lets retired volumes serve.
+/// Why the user lets the volumes of a demoted cluster serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consent {
     /// No standby was promoted.
@@ -27,9 +27,9 @@ pub enum Consent {
 }
 
 impl Consent {
-    /// The value of the annotation. It names the token, so that a value that stays in a manifest does not cover the next retirement.
+    /// The value of the annotation. It names the token, so that a value that stays in a manifest does not cover the next demotion.
     #[must_use]
-    pub fn render(self, token: &HandoverToken) -> String {
+    pub fn render(self, token: &DemotionToken) -> String {
         match self {
             Self::Dismiss => format!("dismiss-{}", token.id()),
             Self::Override => format!("override-{}", token.id()),
@@ -37,29 +37,29 @@ impl Consent {
     }
 }
 
-/// The cluster has followed a source and was promoted, so an earlier retirement of its volumes is over.
+/// The cluster has followed a source and was promoted, so an earlier demotion on its volumes is over.
 #[must_use]
 pub fn has_returned(status: &PostgresClusterStatus) -> bool {
     status.system_id.is_some() && status.standby.as_ref().is_some_and(|standby| standby.reached_time.is_some())
 }
 
-/// None while the cluster is retired itself: the token on its claims is then still meant for its standby.
-pub(super) fn find_former_retirement(
+/// None while the cluster is demoted itself: the token on its claims is then still meant for its standby.
+pub(super) fn find_former_demotion(
     cluster: &PostgresCluster,
     references: &References,
     problems: &mut Problems,
-) -> Option<FormerRetirement> {
+) -> Option<FormerDemotion> {
     let status = cluster.status.as_ref();
     if (cluster.spec.retired == Some(true) && cluster.spec.instances == 0)
         || status.is_some_and(|status| status.handover.is_some() || has_returned(status))
     {
         return None;
     }
-    let notes = references.handover_notes.iter().filter_map(|(claim, text)| {
+    let notes = references.demotion_notes.iter().filter_map(|(claim, text)| {
         let note = text
-            .parse::<HandoverNote>()
+            .parse::<DemotionNote>()
             .ok()
-            .and_then(|note| Some((note.token.parse::<HandoverToken>().ok()?, note.used_by)));
+            .and_then(|note| Some((note.token.parse::<DemotionToken>().ok()?, note.used_by)));
         let why = format!(
             "is damaged on the PersistentVolumeClaim {claim}: remove that annotation if no standby was promoted"
         );
@@ -69,5 +69,5 @@ pub(super) fn find_former_retirement(
     let given = cluster.annotations().get(keys::RETIREMENT).map(|value| value.trim());
     let consent =
         [Consent::Dismiss, Consent::Override].into_iter().find(|consent| given == Some(&consent.render(&token)));
-    Some(FormerRetirement { token, used_by, consent })
+    Some(FormerDemotion { token, used_by, consent })
 }

@@ -1,4 +1,4 @@
-//! The token of a planned move: the last WAL record of a retired cluster, which no archive gets.
+//! The token of a planned move: the last WAL record of a demoted cluster, which no archive gets.
 //!
 //! A server that archives ends its segment before a clean stop, so its shutdown checkpoint is the only record of the next segment. The token
 //! holds that segment's header and that record. The record names the position of the record before it, so PostgreSQL replays it only after
@@ -23,9 +23,9 @@ const SHUTDOWN: ([u8; 2], usize) = ([0, 0], HEADER_BYTES + 16);
 /// No shutdown checkpoint ends later than this in its segment.
 pub const MAX_TOKEN_BYTES: usize = 256;
 
-/// The proof that a retired source has stopped.
+/// The proof that a demoted source has stopped.
 #[derive(Clone, PartialEq, Eq)]
-pub struct HandoverToken {
+pub struct DemotionToken {
     wal: Vec<u8>,
     timeline: TimelineId,
     segment_start: Lsn,
@@ -34,10 +34,10 @@ pub struct HandoverToken {
 
 /// Why a text is no token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this is not a complete token: copy all of status.handover of the retired cluster, which begins with {PREFIX}")]
+#[error("this is not a complete token: copy all of status.handover of the demoted cluster, which begins with {PREFIX}")]
 pub struct ParseTokenError;
 
-impl HandoverToken {
+impl DemotionToken {
     /// Takes the first bytes of a segment. None unless its first record is a shutdown checkpoint.
     #[must_use]
     pub fn of_segment(head: &[u8]) -> Option<Self> {
@@ -54,13 +54,13 @@ impl HandoverToken {
         })
     }
 
-    /// The timeline on which the retired cluster has stopped.
+    /// The timeline on which the demoted cluster has stopped.
     #[must_use]
     pub fn timeline(&self) -> TimelineId {
         self.timeline
     }
 
-    /// The database system identifier of the retired cluster.
+    /// The database system identifier of the demoted cluster.
     #[must_use]
     pub fn system_id(&self) -> String {
         self.system_id.to_string()
@@ -84,7 +84,7 @@ impl HandoverToken {
         Lsn(self.segment_start.0.saturating_add(self.wal.len().next_multiple_of(8) as u64))
     }
 
-    /// The segment as the retired primary has it.
+    /// The segment as the demoted primary has it.
     #[must_use]
     pub fn build_segment(&self, segment_bytes: usize) -> Vec<u8> {
         let mut segment = self.wal.clone();
@@ -93,20 +93,20 @@ impl HandoverToken {
     }
 }
 
-impl fmt::Display for HandoverToken {
+impl fmt::Display for DemotionToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let checked = [self.wal.as_slice(), &crc32c::crc32c(&self.wal).to_le_bytes()].concat();
         write!(f, "{PREFIX}{}", URL_SAFE_NO_PAD.encode(checked))
     }
 }
 
-impl fmt::Debug for HandoverToken {
+impl fmt::Debug for DemotionToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "HandoverToken(timeline {}, {})", self.timeline.0, self.begin())
+        write!(f, "DemotionToken(timeline {}, {})", self.timeline.0, self.begin())
     }
 }
 
-impl FromStr for HandoverToken {
+impl FromStr for DemotionToken {
     type Err = ParseTokenError;
 
     /// Ignores white space, because editors and terminals break long lines.
@@ -121,13 +121,13 @@ impl FromStr for HandoverToken {
     }
 }
 
-impl Serialize for HandoverToken {
+impl Serialize for DemotionToken {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }
 }
 
-impl<'de> Deserialize<'de> for HandoverToken {
+impl<'de> Deserialize<'de> for DemotionToken {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
@@ -146,15 +146,15 @@ pub(crate) mod tests {
         head
     }
 
-    pub(crate) fn token(timeline: u32, start: u64) -> HandoverToken {
-        HandoverToken::of_segment(&head(timeline, start)).unwrap()
+    pub(crate) fn token(timeline: u32, start: u64) -> DemotionToken {
+        DemotionToken::of_segment(&head(timeline, start)).unwrap()
     }
 
     #[test]
     fn a_token_gives_its_segment_back_even_after_its_line_was_broken() {
         let mut text = token(3, 0xC0_0000).to_string();
         text.insert_str(80, "\r\n  ");
-        let read: HandoverToken = text.parse().unwrap();
+        let read: DemotionToken = text.parse().unwrap();
         assert_eq!((read.timeline(), read.begin(), read.end()), (TimelineId(3), Lsn(0xC0_0028), Lsn(0xC0_00A0)));
         assert_eq!((read.system_id().as_str(), read.build_segment(MAX_TOKEN_BYTES)), ("7", head(3, 0xC0_0000)));
     }
@@ -164,9 +164,9 @@ pub(crate) mod tests {
         let text = token(3, 0xC0_0000).to_string();
         for at in 0..text.len() {
             let other = if &text[at..=at] == "B" { "C" } else { "B" };
-            assert!(text[..at].parse::<HandoverToken>().is_err(), "cut at {at}");
+            assert!(text[..at].parse::<DemotionToken>().is_err(), "cut at {at}");
             assert!(
-                [&text[..at], other, &text[at + 1..]].concat().parse::<HandoverToken>().is_err(),
+                [&text[..at], other, &text[at + 1..]].concat().parse::<DemotionToken>().is_err(),
                 "changed at {at}"
             );
         }
@@ -176,7 +176,7 @@ pub(crate) mod tests {
     fn only_a_shutdown_checkpoint_makes_a_token() {
         let mut online = head(1, 0);
         online[SHUTDOWN.1] = 0x10;
-        assert_eq!(HandoverToken::of_segment(&online), None);
-        assert_eq!(HandoverToken::of_segment(&[0; MAX_TOKEN_BYTES]), None);
+        assert_eq!(DemotionToken::of_segment(&online), None);
+        assert_eq!(DemotionToken::of_segment(&[0; MAX_TOKEN_BYTES]), None);
     }
 }

@@ -17,8 +17,8 @@ use crate::{
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn a_retired_source_starts_again_only_while_its_token_is_unused() -> Result<()> {
-    in_namespace("e2e-retirement", async |client, namespace| {
+async fn a_demoted_source_starts_again_only_while_its_token_is_unused() -> Result<()> {
+    in_namespace("e2e-demotion", async |client, namespace| {
         let [south, north] = ["south", "north"].map(|name| Cluster::new(client, namespace, name));
         let of_south = manifests::cluster("south", 1, &manifests::backup_to_store());
         let follows = format!("{}      target: {{standby: {{}}}}\n", manifests::recovery_from_bucket("south"));
@@ -35,7 +35,7 @@ async fn a_retired_source_starts_again_only_while_its_token_is_unused() -> Resul
         expect_refusal(namespace, &[], "EMPTY: app.public.cache. These replication slots are LOST: reader.").await?;
         psql(namespace, "north-0", "app", "SELECT pg_wal_replay_pause()").await?;
         expect_refusal(namespace, &["--confirm=north"], "so the source keeps serving").await?;
-        claim(south.object().await?.spec.retired.is_none(), || "the source was retired".to_owned())?;
+        claim(south.object().await?.spec.retired.is_none(), || "the source was demoted".to_owned())?;
         psql(namespace, "north-0", "app", "SELECT pg_wal_replay_resume()").await?;
         north.wait_condition("Standby", "True").await?;
         print!("{}", take_over(namespace, &["--confirm=north"]).await?);

@@ -1,14 +1,14 @@
-//! The value of the annotation `pgherd.dev/handover`. The plugin writes it on a retired PostgresCluster, and the operator keeps it on
+//! The value of the annotation `pgherd.dev/handover`. The plugin writes it on a demoted PostgresCluster, and the operator keeps it on
 //! the volume claims, which outlive that object.
 
 use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-/// That a cluster was retired, and what has become of its token. As text it is JSON.
+/// That a cluster was demoted, and what has become of its token. As text it is JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct HandoverNote {
+pub struct DemotionNote {
     /// The token of `status.handover`.
     pub token: String,
     /// The standby to which the plugin has given the token, as `NAMESPACE/NAME (UID)`. Its promotion may never have begun.
@@ -19,13 +19,13 @@ pub struct HandoverNote {
     pub used_by: Option<String>,
 }
 
-impl fmt::Display for HandoverNote {
+impl fmt::Display for DemotionNote {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         serde_json::json!(self).fmt(formatter)
     }
 }
 
-impl FromStr for HandoverNote {
+impl FromStr for DemotionNote {
     type Err = serde_json::Error;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {

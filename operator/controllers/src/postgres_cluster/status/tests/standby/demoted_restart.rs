@@ -1,15 +1,15 @@
-//! A retired cluster is deleted, and its old manifest is applied over its volumes.
+//! A demoted cluster is deleted, and its old manifest is applied over its volumes.
 
 use kube::ResourceExt;
 use pgherd_core::{
     agent_api::{InstanceStatus, TokenFate},
-    postgres::handover_token::{HandoverToken, MAX_TOKEN_BYTES},
+    postgres::demotion_token::{DemotionToken, MAX_TOKEN_BYTES},
 };
-use pgherd_crds::{handover::HandoverNote, names::keys, v1alpha1::postgres_cluster::StandbyStatus};
+use pgherd_crds::{demotion::DemotionNote, names::keys, v1alpha1::postgres_cluster::StandbyStatus};
 
 use super::*;
 use crate::postgres_cluster::{
-    chores::retired_claims::{NoteChange, decide_note},
+    chores::demoted_claims::{NoteChange, decide_note},
     decide::{Action, decide},
     test_support::images,
     validate::{References, validate_cluster},
@@ -18,18 +18,18 @@ use crate::postgres_cluster::{
 const NORTH: &str = "north/shop";
 
 /// The token has the id 1-1000028.
-fn note(used_by: Option<&str>) -> HandoverNote {
+fn note(used_by: Option<&str>) -> DemotionNote {
     let mut head = [0; MAX_TOKEN_BYTES];
     (head[4], head[11], head[40]) = (1, 1, 114);
-    HandoverNote {
-        token: HandoverToken::of_segment(&head).unwrap().to_string(),
+    DemotionNote {
+        token: DemotionToken::of_segment(&head).unwrap().to_string(),
         given_to: None,
         used_by: used_by.map(str::to_owned),
     }
 }
 
 fn on_claims(text: String) -> References {
-    References { handover_notes: [("data-shop-0".to_owned(), text)].into(), ..References::default() }
+    References { demotion_notes: [("data-shop-0".to_owned(), text)].into(), ..References::default() }
 }
 
 fn applied_again(used_by: Option<&str>, annotation: &str) -> ValidatedCluster {
@@ -39,7 +39,7 @@ fn applied_again(used_by: Option<&str>, annotation: &str) -> ValidatedCluster {
 }
 
 #[test]
-fn retired_volumes_get_no_primary_if_their_token_is_used_or_cannot_be_checked() {
+fn demoted_volumes_get_no_primary_if_their_token_is_used_or_cannot_be_checked() {
     let (used, taken_over) = (Some(TokenFate::UsedBy(NORTH.into())), Some(Reason::TakenOver));
     let unknown = Some(TokenFate::Unknown("the store is down".into()));
     for (used_by, fate, annotation, starts, stall) in [
@@ -81,7 +81,7 @@ fn the_claims_remember_a_token_and_its_user_until_they_are_promoted_as_a_standby
     let (mut cluster, seen) = (validated(MINIMAL), Observed::default());
     assert_eq!(decide_note(&cluster, &seen, &[]), NoteChange::Leave);
     cluster.status.handover = Some(note(None).token);
-    let of_earlier_move = HandoverNote { token: "earlier".into(), ..note(Some(NORTH)) };
+    let of_earlier_move = DemotionNote { token: "earlier".into(), ..note(Some(NORTH)) };
     assert_eq!(decide_note(&cluster, &seen, &[of_earlier_move]), NoteChange::Write(note(None)));
     assert_eq!(decide_note(&cluster, &seen, &[note(None), note(Some(NORTH))]), NoteChange::Write(note(Some(NORTH))));
 
@@ -91,7 +91,7 @@ fn the_claims_remember_a_token_and_its_user_until_they_are_promoted_as_a_standby
 }
 
 #[test]
-fn a_damaged_note_is_not_taken_for_no_retirement() {
+fn a_damaged_note_is_not_taken_for_no_demotion() {
     let refused = validate_cluster(&cluster(MINIMAL), &on_claims("{".into()), &images()).unwrap_err();
     assert!(refused.to_string().contains("is damaged on the PersistentVolumeClaim data-shop-0"), "{refused}");
 }
