@@ -1,4 +1,4 @@
-# An application that follows `kubectl pgherd move-in shop` by itself, also on the way back (docs/cloudnative-pg.md). Roll it out after
+# An application that follows `kubectl pgherd move-in shop` by itself, also in a failback (docs/cloudnative-pg.md). Roll it out after
 # `kubectl pgherd move-in shop --yes`, which creates the Secret with the copy of its password.
 apiVersion: apps/v1
 kind: Deployment

@@ -32,7 +32,7 @@ pub mod keys {
     pub const MADE_BECAUSE: &str = "pgherd.dev/made-because";
     /// Annotation on a PostgresCluster: build this replica anew. Removed likewise.
     pub const REBUILD: &str = "pgherd.dev/rebuild";
-    /// Annotation on a PostgresCluster: `accept` gives up the way back from a major upgrade. Removed likewise.
+    /// Annotation on a PostgresCluster: `accept` gives up the rollback of a major upgrade. Removed likewise.
     pub const UPGRADE: &str = "pgherd.dev/upgrade";
     /// Annotation on a PostgresCluster: the losses that the user accepts, separated by commas. The status prints each value, which names
     /// one loss on one occasion, so it may stay on the object.

@@ -43,7 +43,7 @@ async fn begin(scene: &Scene) -> Result<Cluster> {
 /// The writes go to the other cluster and come back, which has everything then, and the move is given up.
 async fn finish(scene: &Scene, moved: &Cluster) -> Result<()> {
     for writes in [WritesGo::Here, WritesGo::Source] {
-        moved.move_writes(writes).await?;
+        moved.cut_over(writes).await?;
         scene.writer.wait_progress(50).await?;
     }
     moved.patch(json!({"spec": {"migration": null}})).await?;
@@ -57,7 +57,7 @@ pub(crate) async fn alone(scene: &Scene) -> Result<()> {
     finish(scene, &moved).await
 }
 
-/// Both operators die every few seconds while the writes move.
+/// Both operators die every few seconds during the cutover.
 pub(crate) async fn operators_killed(scene: &Scene) -> Result<()> {
     let moved = begin(scene).await?;
     moved.request_writes(WritesGo::Here).await?;
@@ -68,7 +68,7 @@ pub(crate) async fn operators_killed(scene: &Scene) -> Result<()> {
     finish(scene, &moved).await
 }
 
-/// The API server hangs as soon as the writes are to move.
+/// The API server hangs as soon as the cutover is requested.
 pub(crate) async fn api_stopped(scene: &Scene) -> Result<()> {
     let moved = begin(scene).await?;
     moved.request_writes(WritesGo::Here).await?;

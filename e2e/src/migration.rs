@@ -46,11 +46,11 @@ impl Cluster {
         self.patch(json!({"spec": {"migration": {"writes": writes}}})).await
     }
 
-    /// Moves the writes, and waits until the move is over.
+    /// Requests the cutover, and waits until it is over.
     ///
     /// # Errors
-    /// The writes did not move in time.
-    pub async fn move_writes(&self, writes: WritesGo) -> Result<()> {
+    /// The cutover did not end in time.
+    pub async fn cut_over(&self, writes: WritesGo) -> Result<()> {
         let phase = match writes {
             WritesGo::Here => "Leading",
             WritesGo::Source => "Following",

@@ -167,11 +167,11 @@ reasons! {
     ClientsLockedOut => Notice, "the promotion would lock clients of the source out, by a password or by TLS. That does not block it",
         "correct the password's Secret, or set `spec.tls.mode: Optional`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#3-check-what-would-break";
     OutsideReplicaStalled => NeedsYou, "the replica outside the cluster is connected, but has replayed nothing for a minute",
-        "read that server's log, and don't promote it. Its position is in `kubectl pgherd status CLUSTER`", "move-by-streaming.md#the-way-back";
+        "read that server's log, and don't promote it. Its position is in `kubectl pgherd status CLUSTER`", "move-by-streaming.md#failback";
     OutsideReplicaGone => Notice, "the replica outside the cluster was connected, and has been away for two minutes",
-        "start it, and read its log. If you no longer need it, remove `spec.outsideReplica`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#the-way-back";
+        "start it, and read its log. If you no longer need it, remove `spec.outsideReplica`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#failback";
     ForeignVoter => NeedsYou, "a client has streamed WAL with the name or the slot of an instance, and pgherd has disconnected it",
-        "give that client its own `application_name` and slot, or remove `spec.outsideReplica`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#the-way-back";
+        "give that client its own `application_name` and slot, or remove `spec.outsideReplica`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#failback";
     PromotionPending => Passing, "the standby does not have what `promote` demands yet",
         "wait, or change `promote` as the message says: `kubectl edit pgc CLUSTER`", "standby.md#after-a-disaster";
     PromotionRefused => NeedsYou, "the token or the control data in `promote` does not prove that the source has stopped there",
@@ -336,7 +336,7 @@ reasons! {
         "major-upgrades.md#roll-back";
     RestoreRolledBack => NeedsYou, "a restore in place was given up, and the data from before serves again",
         "remove the cause and set a new `spec.restore.id`, or remove `spec.restore`: `kubectl edit pgc CLUSTER`";
-    MigrationFailing => NeedsYou, "a migration can't copy a table, apply a change or move the writes until you act",
+    MigrationFailing => NeedsYou, "a migration can't copy a table, apply a change or perform the cutover until you act",
         "correct what the message names. After a move that has failed, raise `spec.migration.attempt`. For a schema change, first run `SET pgherd.migration_guard = off`, and make it on both servers: `kubectl pgherd psql CLUSTER`",
         "move.md#if-a-table-fails";
     UpgradeFailed => NeedsYou, "the major upgrade failed, and the old version is serving again",

@@ -87,10 +87,10 @@ async fn measure_pause(client: &kube::Client, secret: &str) -> Result<f64> {
     for _ in 0..MOVES {
         psql(NAMESPACE, "plain", &name, "TRUNCATE ledger").await?;
         wait_rows("plain").await?;
-        cluster.move_writes(WritesGo::Here).await?;
+        cluster.cut_over(WritesGo::Here).await?;
         wait_rows(&pod).await?;
         pauses.push(psql(NAMESPACE, &pod, &name, LONGEST_GAP).await?.parse()?);
-        cluster.move_writes(WritesGo::Source).await?;
+        cluster.cut_over(WritesGo::Source).await?;
     }
     run_in("plain", &format!("touch /tmp/{name}.end")).await?;
     cluster.patch(json!({"spec": {"migration": null}})).await?;

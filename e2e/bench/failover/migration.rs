@@ -45,7 +45,7 @@ async fn measure_in_namespace(client: &kube::Client) -> Result<()> {
     let mut gaps = Vec::new();
     for writes in [WritesGo::Here, WritesGo::Source].repeat(ROUNDS) {
         writer.reset_gap().await?;
-        new.move_writes(writes).await?;
+        new.cut_over(writes).await?;
         gaps.push(writer.wait_progress(100).await?.longest_gap_ms);
     }
     writer.set_paused(true).await?;

@@ -129,7 +129,7 @@ async fn measure_pause(client: &kube::Client, sequences: u32) -> Result<()> {
     let mut gaps = Vec::new();
     for writes in [WritesGo::Here, WritesGo::Source, WritesGo::Here] {
         writer.reset_gap().await?;
-        new.move_writes(writes).await?;
+        new.cut_over(writes).await?;
         gaps.push(writer.wait_progress(10).await?.longest_gap_ms);
     }
     let figures = format!("{sequences} sequences: {gaps:?} ms without a write");

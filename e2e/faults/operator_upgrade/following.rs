@@ -1,4 +1,4 @@
-//! A migration that the earlier operator has begun keeps following, and can move the writes with each mix of the two versions.
+//! A migration that the earlier operator has begun keeps following, and can perform the cutover with each mix of the two versions.
 
 use kube::Client;
 use pgherd_e2e::{Result, cluster::Cluster, kubectl::apply, migration::WritesGo, postgres::major, writer::WriterPod};
@@ -39,7 +39,7 @@ impl Following {
 
     /// The new cluster takes the writes for good, and nothing of the migration stays behind.
     pub(super) async fn finish(&self) -> Result<()> {
-        self.move_writes(WritesGo::Here, "last move").await?;
+        self.cut_over(WritesGo::Here, "last move").await?;
         self.new.patch(json!({"spec": {"migration": null}})).await?;
         self.new.wait_migration("Completed").await?;
         check_rows(&self.writer, "end of the migration").await?;
@@ -49,14 +49,14 @@ impl Following {
 
     async fn move_there_and_back(&self, how: &str) -> Result<()> {
         self.new.wait_migration("Following").await?;
-        self.move_writes(WritesGo::Here, &format!("move {how}")).await?;
-        self.move_writes(WritesGo::Source, &format!("move back {how}")).await
+        self.cut_over(WritesGo::Here, &format!("move {how}")).await?;
+        self.cut_over(WritesGo::Source, &format!("move back {how}")).await
     }
 
     /// The writer's Service leads to the side that takes the writes, so its rows are looked up there.
-    async fn move_writes(&self, writes: WritesGo, what: &str) -> Result<()> {
+    async fn cut_over(&self, writes: WritesGo, what: &str) -> Result<()> {
         self.writer.reset_gap().await?;
-        self.new.move_writes(writes).await?;
+        self.new.cut_over(writes).await?;
         check_rows(&self.writer, what).await
     }
 }

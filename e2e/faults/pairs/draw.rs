@@ -70,7 +70,7 @@ pub(super) enum Step {
     Lose(Loss),
     /// Adds a script, files, a secret variable and, where that is possible, an extension image.
     Add,
-    /// Asks for a demotion while the store is down. With a store, the cluster could give its token, and then there is no way back.
+    /// Asks for a demotion while the store is down. With a store, the cluster could give its token, and that can't be undone.
     Demote,
     /// Takes the demotion back, and then lets the store answer again.
     StayInService,

@@ -109,7 +109,7 @@ fn with_servers() -> Vec<Part> {
     let with_16 = format!("{servers} - test(/^wire::/) - test(/^losses::names_are_found_in_compressed_/) - test(/^losses::the_counts_are_/)
         - test(/^catalog::a_database_that_another_/) - test(/^declared_roles::problems::each_problem_/) - test(/^initdb::a_locale_that_/)
         - test(/^catalog::(reindex|running)::/) - test(/^dumped_databases::an_index_that_waits_/) - test(/^restore::an_index_of_another_sort_/)
-        - test(/^standby::of_server::/) - test(/^migrations::carried::/) - test(/^upgrades::the_next_pod_completes_an_upgrade_that_an_earlier_/)");
+        - test(/^standby::of_server::/) - test(/^migrations::same_answers::/) - test(/^upgrades::the_next_pod_completes_an_upgrade_that_an_earlier_/)");
     let with_18 = "kind(lib) & test(/::with_postgres::leftovers::on_request_a_key_without_overlaps_/) | binary(=agent) & test(/^warming::/)";
     let slow = "not binary(/^(model|sim|e2e)$/) - test(/::on_(versitygw|garage|seaweedfs|azurite|google|request)(::|_)/)
         - (test(/::with_postgres::/) - test(/::slow_/)) - (binary(=agent) & test(/^causes::/))";

@@ -206,7 +206,7 @@ pub(crate) enum Verb {
         #[arg(long)]
         strict: bool,
     },
-    /// Move the writes of a migration here or back, or finish the migration
+    /// Perform the cutover of a migration or its failback, or finish the migration
     #[command(
         after_help = "Examples:\n  kubectl pgherd move-writes shop17 --dry-run\n  kubectl pgherd move-writes shop17\n  kubectl pgherd move-writes shop17 --finish"
     )]

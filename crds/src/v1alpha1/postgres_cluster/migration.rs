@@ -26,7 +26,7 @@ pub struct Migration {
     /// What stays behind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leave_out: Option<MigrationLeaveOut>,
-    /// Superusers whose sessions don't make the move of the writes wait, such as that of a monitoring agent. pgherd can't keep a
+    /// Superusers whose sessions don't make the cutover wait, such as that of a monitoring agent. pgherd can't keep a
     /// superuser from writing to the former server, and such writes don't reach the other one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 63)))]
@@ -44,7 +44,7 @@ pub struct Migration {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = 1_000_000))]
     pub attempt: Option<u32>,
-    /// Moves the writes although data may be missing, even if the source is gone. Such a move has no way back. It holds for one move,
+    /// Performs the cutover although data may be missing, even if the source is gone. Such a cutover has no failback. It holds for one cutover,
     /// and for a further one only with a higher `attempt`. If it is set before the copy begins, it also needs a higher `attempt`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub force: Option<bool>,
@@ -77,7 +77,7 @@ pub struct MigrationLeaveOut {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 50), inner(length(min = 1, max = 63)))]
     pub extensions: Option<Vec<String>>,
-    /// Roles that need not work here as they do on the source. The writes move although such a role is in use, and could not log in
+    /// Roles that need not work here as they do on the source. The cutover happens although such a role is in use, and could not log in
     /// with its present password, or would lose access to tables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 100), inner(length(min = 1, max = 63)))]
@@ -166,7 +166,7 @@ pub struct MigrationStatus {
     /// The generation of the spec that the last step has followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// What keeps the writes from moving to the other server until you act.
+    /// What blocks the cutover to the other server until you act.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub obstacles: Vec<String>,
     /// Why the last move has failed, or why changes were lost. It does not pass by itself.
@@ -187,7 +187,7 @@ pub struct MigrationStatus {
     /// `force` was set with this `attempt` before the copy began. It may be left from an earlier migration, so it has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ignored_force_attempt: Option<u32>,
-    /// The last ten moves of the writes. The newest is the last one.
+    /// The last ten cutovers. The newest is the last one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<MigrationMove>,
     /// When the phase became `Completed` or `Cancelled`.
@@ -204,11 +204,11 @@ pub struct MigrationTables {
     pub total: u32,
     /// Those whose first copy has ended.
     pub copied: u32,
-    /// Those that need no further comparison before the writes move.
+    /// Those that need no further comparison before the cutover.
     pub compared: u32,
 }
 
-/// One move of the writes.
+/// One cutover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MigrationMove {

@@ -1,4 +1,4 @@
-//! What the status says about a move by streaming: who would be locked out, the way back, and the former server.
+//! What the status says about a move by streaming: who would be locked out, the failback, and the former server.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

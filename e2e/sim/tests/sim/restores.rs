@@ -99,7 +99,7 @@ pub(crate) fn possible() -> Value {
     json!({"possible": {"backup_id": BACKUP, "timeline": 1}})
 }
 
-/// Takes the way back out of a Lease that is being written.
+/// Takes the record for the rollback out of a Lease that is being written.
 pub(crate) fn drop_rollback(sent: &mut Value) {
     edit_register(sent, |register| {
         if let Some(mark) = register.get_mut("restore").and_then(Value::as_object_mut) {
@@ -136,7 +136,7 @@ fn play_with(instances: u32, restore: (Fault, u64, u64), fault: Option<(Fault, u
 }
 
 #[test]
-fn the_draws_find_a_restore_without_a_way_back() {
+fn the_draws_find_a_restore_without_a_rollback() {
     assert_found(Mutant::NoRollback, "I3:", |drawn| has(drawn, &FAILS));
 }
 

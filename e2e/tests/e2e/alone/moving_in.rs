@@ -71,7 +71,7 @@ async fn move_in_and_back(both: Move) -> Result<()> {
     wait_answer(&Cluster::new(&cluster.client, namespace, "restored"), LATE_VALUE, "a large object").await?;
     fixture.check(namespace, "restored-0").await?;
 
-    check_way_back(cluster).await?;
+    check_failback(cluster).await?;
     both.hand_back().await?;
     let attention = cluster.status().await?.attention.unwrap_or_default();
     claim(!attention.contains("FormerServer") && !attention.contains("OutsideReplica"), || attention.clone())?;
@@ -79,7 +79,7 @@ async fn move_in_and_back(both: Move) -> Result<()> {
     fixture.check(old, OLD).await
 }
 
-async fn check_way_back(cluster: &Cluster) -> Result<()> {
+async fn check_failback(cluster: &Cluster) -> Result<()> {
     warnings::wait_former(cluster, FormerServerState::Replica).await?;
     let before = cluster.status().await?.outside_replica.and_then(|replica| replica.replay_lsn);
     until("the outside replica to advance", TIMEOUT, async || {

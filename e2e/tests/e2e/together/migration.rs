@@ -46,7 +46,7 @@ async fn databases_move_to_another_version_and_back_while_clients_write() -> Res
         claim(why.contains("public.log") && why.contains("REPLICA IDENTITY FULL"), || why.clone())?;
         psql(namespace, &old.primary().await?, "app", "ALTER TABLE log REPLICA IDENTITY FULL").await?;
         new.wait_migration("Following").await?;
-        check_carried(namespace, &new).await?;
+        check_final_sync(namespace, &new).await?;
         let plugin = Plugin::with_role(namespace, "edit").await?;
         psql(namespace, &new.primary().await?, "app", "SET pgherd.migration_guard = off; INSERT INTO log VALUES ('only here')").await?;
         plugin.expect("compare new", 3, "These tables differ: public.log in app.").await?;
@@ -100,7 +100,7 @@ async fn check_following(plugin: &Plugin, new: &Cluster) -> Result<()> {
     plugin.expect("move-writes new --dry-run", 0, "writes: Here").await
 }
 
-async fn check_carried(namespace: &str, new: &Cluster) -> Result<()> {
+async fn check_final_sync(namespace: &str, new: &Cluster) -> Result<()> {
     // From 17 on this fires the trigger that refuses changes of the schema.
     psql(namespace, &new.primary().await?, "app", "REINDEX TABLE things").await?;
     let app = "SELECT pg_has_role(oid, 'sales', 'USAGE'), rolconfig FROM pg_roles WHERE rolname = 'app'";
@@ -137,7 +137,7 @@ async fn databases_come_from_a_server_that_is_no_cluster_and_go_back() -> Result
         for (pod, count, writes) in [("plain", "1001", WritesGo::Here), ("new-0", "1002", WritesGo::Source), ("plain", "1003", WritesGo::Here)] {
             let said = ask(pod, "shop", insert).await?;
             claim(said.lines().next() == Some(count), || format!("{pod} has {said} rows, not {count}"))?;
-            new.move_writes(writes).await?;
+            new.cut_over(writes).await?;
         }
         ask("plain", "shop", "DELETE FROM things WHERE id = 1").await?;
         wait_word(&new, "FormerServerWrites", true).await?;

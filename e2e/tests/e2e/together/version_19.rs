@@ -43,11 +43,11 @@ async fn the_databases_of_18_move_to_a_cluster_of_19() -> Result<()> {
         apply(namespace, &manifest("old", 18, 1, "  postgresql: {parameters: {wal_level: logical}}\n")).await?;
         Cluster::new(client, namespace, "old").wait_ready(1).await?;
         psql(namespace, "old-0", "app", TABLE).await?;
-        // PostgreSQL 19 needs no wal_level for the way back.
+        // PostgreSQL 19 needs no wal_level for the failback.
         apply(namespace, &manifest("new", 19, 1, "  migration: {from: {clusterRef: {name: old}}}\n")).await?;
         let new = Cluster::new(client, namespace, "new");
         new.wait_migration("Following").await?;
-        new.move_writes(WritesGo::Here).await?;
+        new.cut_over(WritesGo::Here).await?;
         let id = psql(namespace, "new-0", "app", "INSERT INTO t (name) VALUES ('last') RETURNING id").await?;
         claim(id == "10001", || format!("the next number is {id}"))?;
         wait_answer(&Cluster::new(client, namespace, "old"), "SELECT count(*) FROM t", "10001").await?;

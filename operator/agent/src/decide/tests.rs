@@ -442,7 +442,7 @@ fn what_is_of_before_an_upgrade_is_replaced_once_the_image_is_the_next() {
     let kept = Some(Voter { member: MemberId("m".to_owned()), pod: "c-1".to_owned() });
     let keeps =
         Register { upgrade: register.upgrade.clone().map(|mark| UpgradeMark { kept, ..mark }), ..register.clone() };
-    assert!(matches!(decide(&keeps, &of("7"), &PostgresView::Stopped), LocalStep::Wait(_)), "the way back");
+    assert!(matches!(decide(&keeps, &of("7"), &PostgresView::Stopped), LocalStep::Wait(_)), "the rollback");
     let upgraded = Register { holder: self::register(3, "c-1").holder, ..register };
     assert!(
         matches!(decide(&upgraded, &of("8"), &PostgresView::Stopped), LocalStep::Wait(_)),

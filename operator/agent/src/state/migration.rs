@@ -16,7 +16,7 @@ use crate::base::findings::Findings;
 /// Work on small databases is done within this time, and then needs no second call.
 const MOMENT: Duration = Duration::from_secs(3);
 
-/// It is forgotten when the writes move, and when the migration ends.
+/// It is forgotten at a cutover, and when the migration ends.
 #[derive(Default)]
 pub struct MigrationMemory {
     pub(crate) maintenance: Option<Job<()>>,
@@ -25,7 +25,7 @@ pub struct MigrationMemory {
     /// Why the last attempt to copy the schemas has failed. Its caller may have stopped waiting.
     pub(crate) copy_error: Option<String>,
     /// Whether the source could connect to this cluster.
-    pub(crate) way_back: Option<Remembered<Verdict>>,
+    pub(crate) failback: Option<Remembered<Verdict>>,
     /// The findings that take long to make.
     pub(crate) survey: Option<Remembered<Findings>>,
     pub(crate) proof: ProofMemory,
@@ -48,7 +48,7 @@ pub(crate) struct ProofMemory {
     pub(crate) inheritance: Option<Inheritance>,
 }
 
-/// What a move leaves to the way back.
+/// What a cutover leaves to the failback.
 pub(crate) struct Inheritance {
     /// The position of each database's new slot.
     pub(crate) slots: Vec<String>,

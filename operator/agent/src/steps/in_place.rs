@@ -1,5 +1,5 @@
-//! One attempt at a restore in place, and what it writes into the register: its failed attempts, its progress, and the end of the way back. See
-//! [`pgherd_core::cluster::rollback`] for why that is safe.
+//! One attempt at a restore in place, and what it writes into the register: its failed attempts, its progress, and the end of a possible
+//! rollback. See [`pgherd_core::cluster::rollback`] for why that is safe.
 
 use std::{convert::Infallible, time::Duration};
 
@@ -85,7 +85,7 @@ async fn keep_noting_progress(agent: &Agent, term: Term) -> Infallible {
     }
 }
 
-/// Closes the way back. It must succeed before the restored data is marked as complete.
+/// Rules out a rollback. It must succeed before the restored data is marked as complete.
 ///
 /// # Errors
 /// [`LeaseError::Lost`] if the restore was given up first.

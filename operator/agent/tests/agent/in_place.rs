@@ -1,4 +1,4 @@
-//! A restore in place with real agents: the way back when it fails, and the data that a time stands for.
+//! A restore in place with real agents: the rollback when it fails, and the data that a time stands for.
 
 use std::{fs, sync::Arc};
 
@@ -160,7 +160,7 @@ async fn a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_back() {
+async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_rollback() {
     let (cluster, _minio, mut all) = start(1).await;
     let primary = all.pop().unwrap();
     let (first, second) = (mark(&primary, "a").await, mark(&primary, "b").await);
@@ -178,8 +178,8 @@ async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_way_b
     assert!(refusal.contains("is in the future"), "{refusal}");
     assert_eq!(read_marks(&primary).await, "a b c");
 
-    // An agent of an earlier release leaves no way back, so an instance without data checks the next request.
-    hang("without-a-way-back").await;
+    // An agent of an earlier release leaves no record for a rollback, so an instance without data checks the next request.
+    hang("without-a-rollback").await;
     cluster.register.edit(|it| *it = register_committed(it).unwrap());
     let next = request("next", second);
     operate(&cluster, &[&primary], Some(&next), |it| it.restore.as_ref().unwrap().id == "next").await.unwrap();

@@ -1,7 +1,6 @@
 //! Databases move from one real server to another and back, and a move that was cut off is brought to its end by the next call.
 
 mod blockers;
-mod carried;
 mod comparison;
 mod hard;
 mod hosted;
@@ -10,6 +9,7 @@ mod login;
 mod proof;
 mod refusals;
 mod restored;
+mod same_answers;
 mod schemas;
 mod writers;
 

@@ -164,7 +164,7 @@ async fn a_copy_that_lets_postgres_try_stays_closed_until_postgres_reaches_the_t
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_in_place_that_ends_early_keeps_its_way_back() {
+async fn a_restore_in_place_that_ends_early_can_be_rolled_back() {
     let (cluster, _minio, primary) = start_source().await;
     archive_broken_row(&primary, Damage::Record).await;
     let has_failed = |register: &Register| {

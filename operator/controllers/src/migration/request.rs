@@ -55,6 +55,6 @@ fn build_options(migration: &Migration, known: &MigrationStatus) -> MigrationOpt
         attempt: migration.attempt.unwrap_or_default(),
         force: is_forced(Some(migration), known),
         accepted_superusers: migration.accepted_superusers.clone().unwrap_or_default(),
-        way_back: migration.way_back.as_ref().map(|way| (way.host.clone(), way.port.unwrap_or(POSTGRES_PORT))),
+        failback: migration.way_back.as_ref().map(|way| (way.host.clone(), way.port.unwrap_or(POSTGRES_PORT))),
     }
 }

@@ -64,7 +64,7 @@ fn translate_phase(reported: agent_api::MigrationPhase, known: &MigrationPhase) 
     }
 }
 
-/// The phases tell it, because the answer to the call that has moved the writes can get lost.
+/// The phases tell it, because the answer to the call that has performed the cutover can get lost.
 fn find_move(before: &MigrationPhase, after: &MigrationPhase) -> Option<WritesGo> {
     match (before, after) {
         (MigrationPhase::Copying | MigrationPhase::Following, MigrationPhase::Leading) => Some(WritesGo::Here),
@@ -74,9 +74,9 @@ fn find_move(before: &MigrationPhase, after: &MigrationPhase) -> Option<WritesGo
 }
 
 fn set_outlook(status: &mut MigrationStatus, outlook: MigrationOutlook) {
-    let MigrationOutlook { blockers, error, lag_bytes, tables, extra_pause_seconds, has_way_back } = outlook;
+    let MigrationOutlook { blockers, error, lag_bytes, tables, extra_pause_seconds, has_failback } = outlook;
     (status.obstacles, status.error, status.lag_bytes) = (blockers, error, lag_bytes);
-    (status.extra_pause_seconds, status.has_way_back) = (extra_pause_seconds, has_way_back);
+    (status.extra_pause_seconds, status.has_way_back) = (extra_pause_seconds, has_failback);
     status.tables = tables.map(|it| MigrationTables { total: it.total, copied: it.copied, compared: it.compared });
 }
 

@@ -50,7 +50,7 @@ pub(super) struct Tries {
     last: Timestamp,
 }
 
-/// The store has none, or the cluster has made none since it restored itself, or since a migration moved the writes to it.
+/// The store has none, or the cluster has made none since it restored itself, or since the cutover of a migration to it.
 pub(super) fn has_no_backup(cluster: &PostgresCluster) -> bool {
     let is_fresh = |status: &PostgresClusterStatus| status.recovery.is_some() && status.last_backup.is_none();
     is_store_empty(cluster)

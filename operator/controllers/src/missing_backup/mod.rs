@@ -1,5 +1,5 @@
 //! Makes a full backup of a cluster whose store holds no good one: the first one, and a new one after the store has changed or lost
-//! something, or after a migration has moved the writes here. It reads the stores alone, so at rest it sends no request. Its loop also keeps the automatic schedule, because that must be
+//! something, or after the cutover of a migration. It reads the stores alone, so at rest it sends no request. Its loop also keeps the automatic schedule, because that must be
 //! there before the first backup, in order to own it.
 
 mod decide;

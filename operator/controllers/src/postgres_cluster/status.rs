@@ -10,6 +10,7 @@ mod certificates;
 pub mod conditions;
 mod credentials;
 mod extensions;
+mod failback;
 mod failovers;
 mod figures;
 mod health;
@@ -28,7 +29,6 @@ mod scripts;
 mod slots;
 mod standby;
 pub mod switchover;
-mod way_back;
 pub mod window;
 mod writer;
 

@@ -57,7 +57,8 @@ pub struct MigrationOptions {
     /// `acceptedSuperusers`.
     pub accepted_superusers: Vec<String>,
     /// The host and the port of `wayBack`.
-    pub way_back: Option<(String, u16)>,
+    #[serde(rename = "wayBack")]
+    pub failback: Option<(String, u16)>,
     /// `leaveOut.rows`.
     pub left_out_rows: Vec<String>,
     /// `leaveOut.largeObjects`.
@@ -113,15 +114,15 @@ pub struct MigrationReport {
     /// None if this call did not look, so that what is known stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outlook: Option<MigrationOutlook>,
-    /// This call has moved the writes, and both servers were closed for so long.
+    /// This call has performed the cutover, and both servers were closed for so long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause_milliseconds: Option<u32>,
-    /// The last move was forced. This says what may be missing, for people.
+    /// The last cutover was forced. This says what may be missing, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<String>,
 }
 
-/// What the next move of the writes would meet. `status.migration` describes each field.
+/// What the next cutover would meet. `status.migration` describes each field.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 #[expect(missing_docs, reason = "the fields are those of the status")]
@@ -132,7 +133,8 @@ pub struct MigrationOutlook {
     pub lag_bytes: Option<i64>,
     pub tables: Option<MigrationTables>,
     pub extra_pause_seconds: Option<u32>,
-    pub has_way_back: Option<bool>,
+    #[serde(rename = "hasWayBack")]
+    pub has_failback: Option<bool>,
 }
 
 /// How far the tables of all databases are.
@@ -143,7 +145,7 @@ pub struct MigrationTables {
     pub total: u32,
     /// Those whose first copy has ended.
     pub copied: u32,
-    /// Those that need no further comparison before the writes move.
+    /// Those that need no further comparison before the cutover.
     pub compared: u32,
 }
 

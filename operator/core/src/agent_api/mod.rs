@@ -54,8 +54,8 @@ pub use migration::{
 };
 pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
 pub use moving_in::{
-    CLIENTS_PATH, ClientsQuestion, ClientsReport, FORMER_SERVER_PATH, FormerHost, FormerServerQuestion, HostAnswer,
-    OutsideReplicaReport, PlainClients, SOURCE_QUESTION_TIMEOUT, WayBack,
+    CLIENTS_PATH, ClientsQuestion, ClientsReport, FORMER_SERVER_PATH, FailbackNeeds, FormerHost, FormerServerQuestion,
+    HostAnswer, OutsideReplicaReport, PlainClients, SOURCE_QUESTION_TIMEOUT,
 };
 pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers, PoolerTarget, RESET_ALWAYS, lets_clients_change_roles};
 pub use pooler_status::{

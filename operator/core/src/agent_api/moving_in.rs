@@ -90,7 +90,7 @@ pub enum HostAnswer {
 /// What the source needs to follow the promoted cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct WayBack {
+pub struct FailbackNeeds {
     /// Each setting that the source must raise, with its present and its needed value.
     pub low_settings: BTreeMap<String, (u64, u64)>,
     /// The role of `spec.outsideReplica`, if it can't log in as a replica with a SCRAM password.

@@ -109,8 +109,8 @@ pub struct Readiness {
     /// These don't.
     pub differences: Vec<String>,
     /// None while that is not known.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub way_back: Option<super::WayBack>,
+    #[serde(rename = "wayBack", skip_serializing_if = "Option::is_none")]
+    pub failback: Option<super::FailbackNeeds>,
 }
 
 /// What the volume of a follower holds.

@@ -13,7 +13,7 @@ pub enum Change {
     VolumeChange,
     /// Instances restart for a change of the spec.
     Rollout,
-    /// A major upgrade in place, or the way back.
+    /// A major upgrade in place, or its rollback.
     Upgrade,
     /// Databases move between another server and this cluster.
     Migration,
@@ -77,7 +77,7 @@ impl Turn {
                 "the migration has ended: remove spec.migration to end it"
             }
             Change::Migration => {
-                "the migration has copied its data or moved the writes; to restart at once, annotate pgherd.dev/restart=now"
+                "the migration has copied its data or performed the cutover; to restart at once, annotate pgherd.dev/restart=now"
             }
         };
         Some(format!("it waits until {until}"))

@@ -229,7 +229,7 @@ pub struct UpgradeMark {
     /// What the system identifier was. None until the data is upgraded; from then on what has it is of before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_system_id: Option<String>,
-    /// The replica that keeps the data of before, until somebody accepts the upgrade: the way back.
+    /// The replica that keeps the data of before, until somebody accepts the upgrade. A rollback needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<Voter>,
     /// That way is taken: the holder is to stop.
@@ -247,7 +247,7 @@ pub struct RestoreMark {
     /// may be from a manifest of long ago. Also None once the restore was given up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub order: Option<RestoreOrder>,
-    /// The way back to the data from before the restore. None before the primary has stopped, and once the restored data may serve.
+    /// The rollback to the data from before the restore. None before the primary has stopped, and once the restored data may serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<Box<Rollback>>,
 }

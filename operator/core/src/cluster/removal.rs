@@ -27,8 +27,8 @@ pub enum RemovalError {
     #[error("the primary role is moving")]
     Moving,
     /// It is the only copy of the data of before a major upgrade.
-    #[error("it is the way back from the last upgrade")]
-    WayBack,
+    #[error("it is needed for a rollback of the last upgrade")]
+    NeededForRollback,
     /// Its report leaves out what the other checks need.
     #[error("its agent is too old to tell whether the volume has data that exists nowhere else")]
     AgentOutdated,
@@ -65,7 +65,7 @@ pub fn decide_removal(register: &Register, serving: Option<&str>, pod: &str) -> 
         return Err(RemovalError::Primary);
     }
     if register.kept().is_some_and(|kept| kept.pod == pod) {
-        return Err(RemovalError::WayBack);
+        return Err(RemovalError::NeededForRollback);
     }
     if register.released || serving != Some(holder.pod.as_str()) {
         return Err(RemovalError::NoPrimary);
@@ -159,6 +159,6 @@ mod tests {
         assert_eq!(with("sealTerm", json!(3)), RemovalError::Moving);
         assert_eq!(with("handover", json!({"reason": "drain"})), RemovalError::Moving);
         let upgrade = json!({"version": 17, "kept": {"member": "m", "pod": "c-1"}});
-        assert_eq!(with("upgrade", upgrade), RemovalError::WayBack);
+        assert_eq!(with("upgrade", upgrade), RemovalError::NeededForRollback);
     }
 }

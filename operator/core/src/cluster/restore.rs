@@ -147,8 +147,8 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
         }
     };
     if restoring || nobody_serves(input) {
-        let way_back = Former::observe(input.view).map(|former| (former, FailedAttempts::default()));
-        return begin(input, &request.id, &order, way_back);
+        let rollback = Former::observe(input.view).map(|former| (former, FailedAttempts::default()));
+        return begin(input, &request.id, &order, rollback);
     }
     match register_restore_ordered(register, &request.id, &order) {
         Some(register) => InPlaceStep::write(register, InPlacePhase::Stopping),
@@ -158,7 +158,7 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
 
 fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlaceStep {
     let is_free = nobody_serves(input) && !(order.term.is_some() && restores_without_lease(input));
-    let way_back = match input.view.register.rollback() {
+    let rollback = match input.view.register.rollback() {
         _ if order.term.is_none() && !is_free => return InPlaceStep::STOPPING,
         _ if order.term.is_none() => Former::observe(input.view).map(|former| (former, FailedAttempts::default())),
         Some(Rollback::Possible { former, failed_attempts }) => {
@@ -170,13 +170,13 @@ fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlac
         }
         _ => None,
     };
-    if let Some((former, failed_attempts)) = &way_back
+    if let Some((former, failed_attempts)) = &rollback
         && let Some(why) = find_withdrawal(input, id).or_else(|| failed_attempts.find_reason_to_give_up())
     {
         return InPlaceStep::write(register_rolled_back(input.view, id, former, &why), InPlacePhase::GivenUp(why));
     }
-    let awaits_holder = way_back.as_ref().is_some_and(|(_, failed_attempts)| is_worth_waiting(input, failed_attempts));
-    if is_free && !awaits_holder { begin(input, id, order, way_back) } else { InPlaceStep::RUNNING }
+    let awaits_holder = rollback.as_ref().is_some_and(|(_, failed_attempts)| is_worth_waiting(input, failed_attempts));
+    if is_free && !awaits_holder { begin(input, id, order, rollback) } else { InPlaceStep::RUNNING }
 }
 
 /// The holder has come further than any other pod, and has been away only for a short while.
@@ -208,13 +208,13 @@ fn begin(
     input: &RestoreInput<'_>,
     id: &str,
     order: &RestoreOrder,
-    way_back: Option<(Former, FailedAttempts)>,
+    rollback: Option<(Former, FailedAttempts)>,
 ) -> InPlaceStep {
     let Some((pod, uid)) = choose_pod(input) else { return InPlaceStep::RUNNING };
     let mut next = register_restoring(input.view.register, id, order, &pod, &uid);
     if let Some(mark) = &mut next.restore {
         mark.rollback =
-            way_back.map(|(former, failed_attempts)| Box::new(Rollback::Possible { former, failed_attempts }));
+            rollback.map(|(former, failed_attempts)| Box::new(Rollback::Possible { former, failed_attempts }));
     }
     InPlaceStep::write(next, InPlacePhase::Running)
 }

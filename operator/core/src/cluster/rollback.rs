@@ -1,11 +1,11 @@
-//! The way back from a restore in place that fails or is withdrawn: the data from before the restore serves again.
+//! The rollback of a restore in place that fails or is withdrawn: the data from before the restore serves again.
 //!
 //! The safety argument: until the restored data serves, no data directory of the cluster changes. The pod that restores only renames its
 //! own, and the replicas have nobody to follow. So the register from before the restore is still true, and [`Rollback::Possible`] keeps it.
 //! The restoring agent removes that record by a compare-and-swap before its data may serve, and the operator rolls back by a compare-and-swap
 //! too. Only one of the two can succeed.
 //!
-//! A restore whose register lacks that record has no way back.
+//! A restore whose register lacks that record can't be rolled back.
 
 use serde::{Deserialize, Serialize};
 
@@ -179,7 +179,7 @@ impl Former {
 }
 
 impl Register {
-    /// The record of the last restore's way back, if there is one.
+    /// The record of the last restore's rollback, if there is one.
     #[must_use]
     pub fn rollback(&self) -> Option<&Rollback> {
         self.restore.as_ref()?.rollback.as_deref()
@@ -193,7 +193,7 @@ impl Register {
     }
 }
 
-/// The register with changed failed attempts. None if the restore has no way back.
+/// The register with changed failed attempts. None if the restore can't be rolled back.
 #[must_use]
 pub fn register_set_back(register: &Register, change: impl FnOnce(&mut FailedAttempts)) -> Option<Register> {
     let mut next = register.clone();
@@ -204,7 +204,7 @@ pub fn register_set_back(register: &Register, change: impl FnOnce(&mut FailedAtt
     Some(next)
 }
 
-/// The register in which the restored data may serve. None if there is no way back to close.
+/// The register in which the restored data may serve. None if no rollback was possible.
 #[must_use]
 pub fn register_committed(register: &Register) -> Option<Register> {
     let mut next = register.clone();

@@ -3,8 +3,8 @@
 //! replica of the operator can go on.
 //!
 //! Until the data is upgraded nothing is lost: if that fails, or takes the primary with it, the term goes on with the data of before, and its voters are
-//! still the ones that count. Once it is upgraded, the primary's volume has no way back. So the upgrade is completed as soon as a pod shows that volume, also
-//! after it was given up, unless another instance has been elected.
+//! still the ones that count. Once it is upgraded, the primary's volume can't be rolled back. So the upgrade is completed as soon as a pod
+//! shows that volume, also after it was given up, unless another instance has been elected.
 
 use super::{
     election::pod_order,
@@ -248,7 +248,7 @@ impl Register {
         self.upgrade.as_ref().filter(|mark| mark.term == Some(self.term) && mark.former_system_id.is_none())
     }
 
-    /// The holder is to stop for an upgrade, or for the way back.
+    /// The holder is to stop for an upgrade, or for its rollback.
     #[must_use]
     pub fn awaits_upgrade(&self) -> bool {
         self.upgrade

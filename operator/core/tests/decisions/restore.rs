@@ -73,18 +73,18 @@ impl Scene {
         scene
     }
 
-    /// The same without a way back: the restored data may serve, or the agent is of an earlier release.
+    /// The same without a rollback: the restored data may serve, or the agent is of an earlier release.
     fn committed() -> Self {
         let scene = Self::begun();
-        Self { register: register_committed(&scene.register).expect("a way back"), ..scene }
+        Self { register: register_committed(&scene.register).expect("a rollback"), ..scene }
     }
 
     fn fail(&mut self, at_ms: u64) {
-        self.register = register_set_back(&self.register, |it| it.note_failure("no key", at_ms)).expect("a way back");
+        self.register = register_set_back(&self.register, |it| it.note_failure("no key", at_ms)).expect("a rollback");
     }
 
     fn advance(&mut self, reached: Milestone) {
-        self.register = register_set_back(&self.register, |it| it.note_progress("c-0", reached)).expect("a way back");
+        self.register = register_set_back(&self.register, |it| it.note_progress("c-0", reached)).expect("a rollback");
     }
 
     /// Commits wait for no replica, and the restore is rolled back while the former primary does not answer.
@@ -189,7 +189,7 @@ fn an_id_from_before_the_register_is_ignored() {
 }
 
 #[test]
-fn a_restore_without_a_way_back_gives_way_to_another() {
+fn a_restore_without_a_rollback_gives_way_to_another() {
     let mut scene = Scene::committed();
     (scene.request, scene.answer) = (Some(request("two")), None);
     assert_eq!(scene.decide(), InPlaceStep::Await { phase: InPlacePhase::Running, ask: Some("c-0".into()) });

@@ -12,13 +12,13 @@ use super::{Change, parse_duration};
 pub(crate) struct MoveWrites {
     #[command(flatten)]
     pub change: Change,
-    /// Move the writes back to the source
+    /// Failback: return the writes to the source
     #[arg(long)]
     pub back: bool,
     /// End the migration. The writes stay where they are
     #[arg(long, conflicts_with_all = ["back", "Accepted"])]
     pub finish: bool,
-    /// Move although data may be missing, even if the source is gone. There is no way back
+    /// Move although data may be missing, even if the source is gone. There is no failback
     #[arg(long, conflicts_with_all = ["back", "finish"])]
     pub force: bool,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! The order to move the writes of a migration. Pure.
+//! The order for the cutover of a migration. Pure.
 
 use pgherd_crds::v1alpha1::postgres_cluster::{Migration, MigrationPhase, MigrationStatus, WritesGo};
 use serde_json::{Value, json};
@@ -52,8 +52,8 @@ impl MoveOrder {
         status.phase == if self.to == WritesGo::Here { MigrationPhase::Leading } else { MigrationPhase::Following }
     }
 
-    /// The operator has said that it waits, so it would move the writes later. Without an answer, the move may be under way, and taking
-    /// the order back would move the writes a second time. A move that has failed is not repeated anyway.
+    /// The operator has said that it waits, so it would perform the cutover later. Without an answer, the cutover may be under way, and taking
+    /// the order back would cause a second cutover. A cutover that has failed is not repeated anyway.
     pub(super) fn is_open(&self, cluster: &Cluster) -> bool {
         let Some(spec) = &cluster.spec.migration else { return false };
         let is_ours = spec.writes == Some(self.to)

@@ -10,7 +10,7 @@ pub(super) fn describe_clients(cluster: &Cluster) -> Option<String> {
     cluster.standby().lockouts.iter().find(|lockout| !lockout.is_certain()).map(|lockout| lockout.message.clone())
 }
 
-pub(super) fn describe_way_back(cluster: &Cluster) -> Option<String> {
+pub(super) fn describe_failback(cluster: &Cluster) -> Option<String> {
     let way = cluster.standby().way_back.as_ref()?;
     Some(if way.ready { "ready".to_owned() } else { format!("not ready: {}", way.obstacles.join(". Also, ")) })
 }
@@ -50,7 +50,7 @@ mod tests {
     #[test]
     fn each_finding_of_a_move_has_a_line_and_other_clusters_have_none() {
         let describe = |status: &Value| {
-            let all = [describe_clients, describe_way_back, describe_former_server, describe_outside_replica];
+            let all = [describe_clients, describe_failback, describe_former_server, describe_outside_replica];
             Vec::from_iter(all.iter().filter_map(|describe| describe(typed(&json!({"status": status})))))
         };
         assert_eq!(describe(&json!({"standby": {"phase": "Following"}})), [""; 0]);

@@ -42,8 +42,8 @@ pub(crate) fn status(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
         ("take-over", describe_readiness(cluster)),
         ("clients", moving_in::describe_clients(cluster)),
         ("old server", moving_in::describe_former_server(cluster)),
-        ("way back", moving_in::describe_way_back(cluster).or_else(|| moving_in::describe_outside_replica(cluster))),
-        ("writes", describe_moved_writes(cluster)),
+        ("way back", moving_in::describe_failback(cluster).or_else(|| moving_in::describe_outside_replica(cluster))),
+        ("writes", describe_cutover(cluster)),
         ("restorable", describe_window(cluster, style).filter(|_| !is_standby(cluster))),
         ("mirror", describe_mirror(cluster, style)),
         ("failover", failovers::summarise(cluster, style)),
@@ -121,7 +121,7 @@ fn describe_way(cluster: &Cluster) -> Option<String> {
     Some(format!("{way}. A promotion would lose {risk} of commits."))
 }
 
-fn describe_moved_writes(cluster: &Cluster) -> Option<String> {
+fn describe_cutover(cluster: &Cluster) -> Option<String> {
     cluster.condition(READY, "True").filter(|ready| ready.reason == Reason::WritesMoved).map(|it| it.message.clone())
 }
 

@@ -1,4 +1,4 @@
-//! `move-writes`: moves the writes of a migration here or back, or ends the migration. It only sets `spec.migration`, so the operator
+//! `move-writes`: performs the cutover of a migration or its failback, or ends the migration. It only sets `spec.migration`, so the operator
 //! makes the same checks as for a manifest.
 
 mod judge;

@@ -1,4 +1,4 @@
-//! What the status says around a move: the clients that would be locked out, the way back, and a source that comes back.
+//! What the status says around a move: the clients that would be locked out, the failback, and a source that comes back.
 
 use pgherd_crds::v1alpha1::postgres_cluster::{FormerServerState, LockoutCause};
 use pgherd_e2e::{
@@ -35,9 +35,9 @@ async fn lockouts_are_named_before_the_move_and_a_source_that_comes_back_after_i
 }
 
 async fn check_readiness(Move { old, cluster, .. }: &Move) -> Result<()> {
-    let way_back = cluster.status().await?.standby.and_then(|standby| standby.way_back).unwrap_or_default();
-    let low = Vec::from_iter(way_back.settings.iter().map(|it| (it.name.as_str(), it.source, it.needed)));
-    claim(!way_back.ready && low == [("max_wal_senders", 10, 20)], || format!("{way_back:?}"))?;
+    let failback = cluster.status().await?.standby.and_then(|standby| standby.way_back).unwrap_or_default();
+    let low = Vec::from_iter(failback.settings.iter().map(|it| (it.name.as_str(), it.source, it.needed)));
+    claim(!failback.ready && low == [("max_wal_senders", 10, 20)], || format!("{failback:?}"))?;
     wait_lockouts(cluster, &[(LockoutCause::MaybeTls, "")]).await?;
     show(cluster).await?;
 

@@ -8,11 +8,10 @@ use pgherd_core::{
 };
 
 use super::{
-    MigrationError, TIMEOUT,
-    carry::sequences::pass_rows,
-    connect_here,
+    MigrationError, TIMEOUT, connect_here,
+    cutover::failback::drop_login,
+    final_sync::sequences::pass_rows,
     follow::follower_writes::explain_lock,
-    hand_over::way_back::drop_login,
     hosted::grants::render_reopening,
     incomplete,
     servers::{

@@ -5,14 +5,15 @@
 //! Everything that is needed to go on stands in the two servers: each call looks where they are and brings them one step nearer to what is wanted. The other
 //! server may be any PostgreSQL.
 //!
-//! The phases are `survey`, `copy` with `schema`, `follow`, `proof` with `compare`, `hand_over` with `carry`, and `end`. `step` chooses among them.
+//! The phases are `survey`, `copy` with `schema`, `follow`, `proof` with `compare`, `cutover` with `final_sync`, and `end`.
+//! `step` chooses among them.
 
-mod carry;
 pub mod compare;
 mod copy;
+mod cutover;
 mod end;
+mod final_sync;
 mod follow;
-mod hand_over;
 mod hosted;
 mod incomplete;
 mod proof;
@@ -149,7 +150,7 @@ async fn advance(
     }
     let (source, their_admin) = match reach_source(request, &folder).await {
         Ok(reached) => reached,
-        Err(trouble) => return hand_over::force::without_source(&agent.layout, request, trouble, memory).await,
+        Err(trouble) => return cutover::force::without_source(&agent.layout, request, trouble, memory).await,
     };
     let admins = [their_admin, connect_here(&agent.layout, "postgres", TIMEOUT).await?];
     let answering = identify(admins.each_ref()).await?;
@@ -157,7 +158,7 @@ async fn advance(
         match do_without_source(&agent.layout, answering).await {
             Ok(None) => {}
             Ok(Some(report)) => return Ok(report),
-            Err(trouble) => return hand_over::force::without_source(&agent.layout, request, trouble, memory).await,
+            Err(trouble) => return cutover::force::without_source(&agent.layout, request, trouble, memory).await,
         }
     }
     let plan = Plan::observe(agent, request, source, admins.each_ref()).await?;

@@ -8,8 +8,8 @@ use pgherd_core::{
 };
 
 use super::{
+    cutover::{failback, force::describe_missing},
     follow::{failures::count_copied, follower_writes},
-    hand_over::{force::describe_missing, way_back},
     hosted::slots,
     proof::Standing,
     servers::{journal::Journal, pair::Pair},
@@ -24,27 +24,27 @@ use crate::{
 /// What one step has found. All texts are for people.
 #[derive(Default)]
 pub(super) struct Situation {
-    /// What passes by itself, and keeps the writes from moving until then.
+    /// What passes by itself, and blocks the cutover until then.
     pub(super) progress: Vec<String>,
     /// What the user should know, but keeps nothing from happening.
     pub(super) notes: Vec<String>,
     /// What keeps failing until the user acts, with or without an order to move.
     pub(super) failure: Option<String>,
-    /// The same for a move that has failed, or a stream that is lost. Removing the cause does not end it.
+    /// The same for a cutover that has failed, or a stream that is lost. Removing the cause does not end it.
     pub(super) error: Option<String>,
     pub(super) blockers: Findings,
     pub(super) standing: Standing,
     pub(super) extra_pause: Option<Duration>,
     /// The data that is not replicated would lengthen the pause by more than the user accepts.
     pub(super) is_too_slow: bool,
-    /// The writes are to move.
+    /// A cutover is requested.
     pub(super) is_ordered: bool,
-    /// They are about to move in spite of all blockers.
+    /// It is about to happen in spite of all blockers.
     pub(super) is_forced: bool,
 }
 
 impl Situation {
-    /// All that stands against a move.
+    /// All that stands against a cutover.
     pub(super) fn list_doubts(&self) -> Vec<String> {
         let failures = self.error.iter().chain(&self.failure).cloned();
         failures.chain(self.blockers.list(Severity::Blocker)).chain(self.progress.iter().cloned()).collect()
@@ -92,11 +92,11 @@ impl Situation {
         let open = self.standing.ground.tables.len() - self.standing.compared;
         let compared = if self.standing.ground.tables.is_empty() { 0 } else { total.saturating_sub(open) };
         let [total, copied, compared] = [total, copied, compared].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
-        let has_way_back = match pair.we_lead {
+        let has_failback = match pair.we_lead {
             true => pair.theirs.follows().await?,
             false => {
-                way_back::is_wanted(pair.plan)
-                    && memory.way_back.as_ref().is_none_or(|known| known.answer == Verdict::Works)
+                failback::is_wanted(pair.plan)
+                    && memory.failback.as_ref().is_none_or(|known| known.answer == Verdict::Works)
             }
         };
         Ok(MigrationOutlook {
@@ -105,12 +105,12 @@ impl Situation {
             lag_bytes: pair.leader().observe_lag().await?.map(round_lag),
             tables: Some(MigrationTables { total, copied, compared }),
             extra_pause_seconds: self.extra_pause.map(|pause| u32::try_from(pause.as_secs()).unwrap_or(u32::MAX)),
-            has_way_back: Some(has_way_back && journal.lost.is_none()),
+            has_failback: Some(has_failback && journal.lost.is_none()),
         })
     }
 }
 
-/// A lag that the move would not wait for counts as none, so that the status rests.
+/// A lag that the cutover would not wait for counts as none, so that the status rests.
 fn round_lag(bytes: i64) -> i64 {
     if bytes <= super::NEAR_BYTES { 0 } else { round_wal_bytes(bytes).max(1 << bytes.ilog2()) }
 }

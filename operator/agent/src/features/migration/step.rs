@@ -1,12 +1,12 @@
-//! One step of a migration whose databases exist on both servers: it keeps the follower following, or moves the writes.
+//! One step of a migration whose databases exist on both servers: it keeps the follower following, or performs the cutover.
 
 use pgherd_core::agent_api::{MigrationGoal, MigrationPhase, MigrationReport};
 
 use super::{
     MigrationError, TIMEOUT,
     copy::maintenance,
+    cutover::{self, failback::FailbackLogin, turn},
     follow::{failures, follower_writes, guard},
-    hand_over::{self, turn, way_back::WayBack},
     hosted::slots,
     proof,
     report::Situation,
@@ -78,7 +78,7 @@ pub(super) async fn take_step(
         follow(pair, &journal, &mut situation, memory).await?;
     }
     if situation.is_ordered && (is_forced || situation.error.is_none()) {
-        if let Some(report) = hand_over::move_writes(pair, &mut situation, &mut journal, memory).await? {
+        if let Some(report) = cutover::cut_over(pair, &mut situation, &mut journal, memory).await? {
             return Ok(report);
         }
         // The preparation may have taken the watch off.
@@ -87,12 +87,12 @@ pub(super) async fn take_step(
     Ok(situation.report(pair, pair.phase(), &journal, memory).await)
 }
 
-/// Opens the leader if a move was cut off. The move begins anew, because its proof may have ended with it.
+/// Opens the leader if a cutover was cut off. The cutover begins anew, because its proof may have ended with it.
 async fn settle(pair: Pair<'_>, journal: &mut Journal) -> Result<(), MigrationError> {
     let (leader, follower) = (pair.leader(), pair.follower());
     if leader.is_open().await? == Some(false) {
         if follower.follows().await? {
-            // The move may have made it ready for clients.
+            // The cutover may have made it ready for clients.
             follower.suspend().await?;
         }
         leader.open().await?;
@@ -141,7 +141,7 @@ async fn do_without_stream(
     situation: &mut Situation,
 ) -> Result<(), MigrationError> {
     situation.notes.extend(watch_follower(pair).await);
-    // The leader's own subscription is from before the last move, and its slot would keep the other server's WAL.
+    // The leader's own subscription is from before the last cutover, and its slot would keep the other server's WAL.
     for ((_, leader), (_, follower)) in pair.leader().databases.iter().zip(&pair.follower().databases) {
         unsubscribe(leader, Some(follower), TIMEOUT).await?;
     }
@@ -154,8 +154,8 @@ async fn do_without_stream(
     guard::remove(pair.ours).await?;
     if pair.theirs.is_open().await? != Some(false) {
         situation.notes.push("the source admits clients again, and does not follow this cluster".to_owned());
-    } else if journal.forced.is_none() && hand_over::way_back::is_wanted(pair.plan) {
-        situation.notes.extend(lost.map(|why| format!("there is no way back, because {why}")));
+    } else if journal.forced.is_none() && cutover::failback::is_wanted(pair.plan) {
+        situation.notes.extend(lost.map(|why| format!("there is no failback, because {why}")));
     }
     situation.error = situation.is_ordered.then(|| FINAL.to_owned());
     Ok(())
@@ -198,8 +198,8 @@ async fn follow(
     let proving = situation.standing.progress.take().filter(|_| is_connected || trouble.is_none());
     situation.progress.extend([trouble, unwatched, proving].into_iter().flatten());
     if !pair.we_lead && !situation.is_ordered && situation.progress.is_empty() {
-        let choice = hand_over::choose(pair, journal).await?;
-        hand_over::rehearse(pair, choice, false, situation, &mut memory.rehearsal).await?;
+        let choice = cutover::choose(pair, journal).await?;
+        cutover::rehearse(pair, choice, false, situation, &mut memory.rehearsal).await?;
     }
     Ok(())
 }
@@ -208,11 +208,11 @@ async fn subscribe(pair: Pair<'_>) -> Result<(), MigrationError> {
     if !pair.we_lead {
         return turn(pair.theirs, pair.ours, |name| pair.plan.source.conninfo_here(name)).await;
     }
-    let way_back = WayBack::new(pair.plan)?;
+    let failback = FailbackLogin::new(pair.plan)?;
     if !pair.theirs.follows().await? {
-        way_back.admit(pair.ours).await?;
+        failback.admit(pair.ours).await?;
     }
-    turn(pair.ours, pair.theirs, |name| way_back.render_conninfo(name)).await
+    turn(pair.ours, pair.theirs, |name| failback.render_conninfo(name)).await
 }
 
 /// A sentence if writes to the follower would go unnoticed.

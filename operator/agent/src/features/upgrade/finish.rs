@@ -1,5 +1,5 @@
 //! What pg_upgrade leaves to do before the data serves: settings, indexes that sort differently, statistics. All of it can be repeated.
-//! There is no way back by now, so an index or table that fails is a warning and not an error.
+//! No rollback is possible by now, so an index or table that fails is a warning and not an error.
 
 use std::{sync::Mutex, time::Duration};
 

@@ -82,7 +82,7 @@ pub(crate) struct Tally {
 }
 
 impl Proofs {
-    /// For the way back, whose stream begins where both servers were equal.
+    /// For the failback, whose stream begins where both servers were equal.
     pub(crate) fn inherit(ground: Ground) -> Self {
         let proofs = Self::default();
         for (table, stamp) in ground.tables {

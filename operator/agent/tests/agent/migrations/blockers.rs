@@ -1,4 +1,4 @@
-//! What keeps writes from moving is found before clients are cut off.
+//! What blocks a cutover is found before clients are cut off.
 
 use super::*;
 

@@ -106,13 +106,13 @@ async fn the_database_postgres_is_named_until_it_is_copied_under_another_name() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_way_back_that_would_fail_is_named_before_the_writes_move() {
+async fn a_failback_that_would_fail_is_named_before_the_cutover() {
     let (source, own) = tokio::join!(Server::start(), Server::start());
     let mut request = request(&own, &source, MigrationGoal::Here);
-    request.options.way_back = Some(("127.0.0.1".into(), pgherd_test_kit::free_port()));
-    let report = await_failure(&own, &request, "there would be no way back").await;
+    request.options.failback = Some(("127.0.0.1".into(), pgherd_test_kit::free_port()));
+    let report = await_failure(&own, &request, "there would be no failback").await;
     assert_eq!((report.phase, source.limit().await), (MigrationPhase::Following, "-1".into()));
-    request.options.way_back = Some(("127.0.0.1".into(), own.instance.agent.layout.postgres_port));
+    request.options.failback = Some(("127.0.0.1".into(), own.instance.agent.layout.postgres_port));
     repeat(&own, &request, |report| report.phase == MigrationPhase::Leading && report.message.is_none()).await;
     assert!(ask(&source.app, "SELECT subconninfo FROM pg_subscription").await.contains("host='127.0.0.1'"));
     tokio::join!(source.instance.terminate(), own.instance.terminate());

@@ -56,7 +56,7 @@ async fn the_move_waits_for_a_superuser_unless_the_user_accepts_it_and_its_write
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_way_back_and_an_old_address_that_leads_here_raise_no_alarm() {
+async fn the_failback_and_an_old_address_that_leads_here_raise_no_alarm() {
     let (source, own) = tokio::join!(Server::start(), Server::start());
     source.app.execute(THINGS).await.unwrap();
     let triggers = "SELECT count(*)::text FROM pg_trigger";

@@ -149,7 +149,7 @@ fn find_unwritable(cluster: &ValidatedCluster, observed: &Observed, pod: &Observ
 /// A new pod would bring a change that the user holds back.
 fn is_held_back(cluster: &ValidatedCluster, observed: &Observed, pod: &ObservedPod) -> bool {
     let is_by_hand = cluster.updates.strategy == UpdateStrategy::OnDelete && pod.revision != observed.template.revision;
-    // The way back from an upgrade needs the old image.
+    // The rollback of an upgrade needs the old image.
     let is_kept = observed.register().and_then(|register| register.kept()).is_some_and(|kept| kept.pod == pod.name);
     is_by_hand || is_kept
 }

@@ -188,12 +188,12 @@ impl Volumes<'_> {
 
     fn refused(&self, volume: &str, size: &str, error: &kube::Error) -> ApplyProblem {
         let (field, error) = (self.kind.field(), error_chain(error));
-        let way_back = match self.storage.max_bytes {
+        let alternative = match self.storage.max_bytes {
             Some(_) => format!("remove {field}.autoGrow"),
             None => format!("set {field}.size back"),
         };
         let message = format!(
-            "the volume {volume} can't grow to {size}: {error}; use a storage class with allowVolumeExpansion, or {way_back}"
+            "the volume {volume} can't grow to {size}: {error}; use a storage class with allowVolumeExpansion, or {alternative}"
         );
         ApplyProblem::new(Reason::VolumeExpansionRefused, message)
     }

@@ -23,8 +23,8 @@ const POLL_MS: u64 = 200;
 /// A proof that the archive has caught up counts for so many milliseconds.
 const PROOF_MS: u64 = 60_000;
 
-/// The way back, for as long as there is no token.
-const WAY_BACK: &str = "To stay in service, remove spec.retired and set spec.instances back";
+/// How to cancel the demotion, for as long as there is no token.
+const HOW_TO_CANCEL: &str = "To stay in service, remove spec.retired and set spec.instances back";
 
 /// The position that the archive must pass before the primary is stopped.
 #[derive(Clone, Copy, Debug)]
@@ -90,7 +90,7 @@ pub(super) fn plan_stopping(input: &PlanInput<'_>, memory: &Memory, plan: &mut P
         Some(DemotionStep::Done) => plan.note = Some("the replicas replay the last WAL".to_owned()),
         Some(DemotionStep::Unfinished(why)) => {
             let message =
-                format!("the primary has stopped, but gives no token yet: {why}. It keeps trying. {WAY_BACK}");
+                format!("the primary has stopped, but gives no token yet: {why}. It keeps trying. {HOW_TO_CANCEL}");
             plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
         }
         _ => return false,
@@ -109,7 +109,7 @@ pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &
     if let Some(why) = plan.changes.turn.why_waiting(Change::Retirement) {
         // Only the user ends a migration.
         if plan.changes.turn.running == Some(Change::Migration) && input.cluster.migration.is_some() {
-            let message = format!("the demotion has not begun, because {why}. {WAY_BACK}");
+            let message = format!("the demotion has not begun, because {why}. {HOW_TO_CANCEL}");
             plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
         }
         plan.note = Some(why);
@@ -118,7 +118,7 @@ pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &
     match decide(input, memory) {
         Some(DemotionStep::Blocked(why)) => {
             memory.archive_goal = None;
-            let message = format!("the primary keeps serving, because it could give no token: {why}. {WAY_BACK}");
+            let message = format!("the primary keeps serving, because it could give no token: {why}. {HOW_TO_CANCEL}");
             plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
         }
         Some(DemotionStep::Prove(lsn)) => {

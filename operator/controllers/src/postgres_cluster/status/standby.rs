@@ -6,7 +6,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::{
     ClientLockout, FormerServerStatus, StandbyPhase, StandbyStatus, StandbyWay,
 };
 
-use super::{input::StatusInput, way_back::build_way_back};
+use super::{failback::build_failback, input::StatusInput};
 use crate::postgres_cluster::decide::{demotion::find_token, standby::name_first_backup};
 
 const RENEW_AFTER_SECONDS: i64 = 5;
@@ -40,7 +40,7 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
     let source_lsn = followers().filter_map(|follower| follower.source_lsn).max();
     let mut known = StandbyStatus { phase, lockouts: list_lockouts(input), ..known };
     if let Some(found) = followers().find_map(|follower| follower.readiness.as_ref()) {
-        known.way_back = found.way_back.as_ref().map(|found| build_way_back(input.cluster, found));
+        known.way_back = found.failback.as_ref().map(|found| build_failback(input.cluster, found));
         let wanted_back = known.way_back.iter().filter(|_| input.cluster.outside_replica.is_some());
         let lockouts = known.lockouts.iter().map(|lockout| &lockout.message);
         let all = lockouts.chain(&found.differences).chain(wanted_back.flat_map(|way| &way.obstacles));

@@ -22,9 +22,9 @@ const RESERVED_DATABASES: [&str; 3] = ["postgres", "template0", "template1"];
 /// The superuser by which the two servers of a migration reach each other.
 pub const MIGRATION_ROLE: &str = "pgherd_migration";
 /// The login with which a hosted source follows this cluster after a migration. It is no superuser.
-pub const WAY_BACK_ROLE: &str = "pgherd_way_back";
+pub const FAILBACK_ROLE: &str = "pgherd_way_back";
 /// The roles that pgherd makes for itself.
-pub const OWN_ROLES: [&str; 5] = [METRICS_ROLE, MIGRATION_ROLE, POOLER_ROLE, REPLICATION_ROLE, WAY_BACK_ROLE];
+pub const OWN_ROLES: [&str; 5] = [METRICS_ROLE, MIGRATION_ROLE, POOLER_ROLE, REPLICATION_ROLE, FAILBACK_ROLE];
 
 /// `POST /v1/roles`: what the primary is to have. Roles that are not named stay as they are.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

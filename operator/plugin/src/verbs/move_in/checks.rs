@@ -71,12 +71,12 @@ fn add_conversion(plan: &Plan, findings: &mut Findings) {
     }
 }
 
-/// The move raises the source's settings itself, so the blockers of the way back are left out.
+/// The move raises the source's settings itself, so the blockers of the failback are left out.
 fn add_status(new: &Cluster, findings: &mut Findings) {
     let Findings { refusals, notes } = judge_standby(new, false);
-    let of_way_back = new.standby().way_back.as_ref().map_or(&[][..], |way| &way.obstacles);
+    let of_failback = new.standby().way_back.as_ref().map_or(&[][..], |way| &way.obstacles);
     findings.refusals.extend(refusals);
-    findings.notes.extend(notes.into_iter().filter(|note| !of_way_back.contains(note)));
+    findings.notes.extend(notes.into_iter().filter(|note| !of_failback.contains(note)));
 }
 
 /// Tries each write that follows the stop of the source.

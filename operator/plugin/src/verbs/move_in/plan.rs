@@ -106,7 +106,7 @@ impl Plan {
     }
 
     /// The patch by which an existing new cluster admits the source as its replica.
-    pub(super) fn build_way_back(&self, names: &Names) -> Option<Value> {
+    pub(super) fn build_failback(&self, names: &Names) -> Option<Value> {
         self.new.as_ref().filter(|new| new.spec.outside_replica.is_none())?;
         Some(json!({"spec": {"outsideReplica": {"role": names.role}}}))
     }
@@ -123,7 +123,7 @@ impl Plan {
             source::build_admission(&self.old, role)
                 .map(|_| format!("Admit {role} in spec.postgresql.pg_hba of {old}.")),
             self.new.is_none().then(|| format!("Create {}.", objects.join(", "))),
-            self.build_way_back(names).map(|_| format!("Admit {role} in spec.outsideReplica of {new}.")),
+            self.build_failback(names).map(|_| format!("Admit {role} in spec.outsideReplica of {new}.")),
         ];
         steps.into_iter().flatten().collect()
     }

@@ -50,7 +50,7 @@ pub(super) async fn apply(moving: &Move<'_>, plan: &Plan) -> Result<()> {
     if source::build_admission(&plan.old, &names.role).is_some() || plan.survey["isAdmitted"] != true {
         admit_login(moving).await?;
     }
-    if let Some(patch) = plan.build_way_back(names) {
+    if let Some(patch) = plan.build_failback(names) {
         update(api, &names.new, |_| Ok(Some(patch.clone()))).await?;
     }
     // Once the cluster exists, a later call creates nothing.

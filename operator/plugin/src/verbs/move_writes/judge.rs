@@ -42,7 +42,7 @@ pub(super) fn describe_move(call: &MoveWrites, status: &MigrationStatus) -> Effe
     let mut parts = vec![match (call.back, call.force) {
         (true, _) => format!("The writes move from {name} back to its source. Sessions end, and writes pause."),
         (false, false) => format!("The writes move to {name}. Sessions on the source end, and writes pause."),
-        (false, true) => format!("The writes move to {name} although DATA MAY BE MISSING there. There is no way back."),
+        (false, true) => format!("The writes move to {name} although DATA MAY BE MISSING there. There is no failback."),
     }];
     let extra = status.extra_pause_seconds.filter(|seconds| *seconds > 0);
     parts.extend(extra.map(|seconds| format!("Data that is not replicated adds about {seconds} s to the pause.")));
@@ -55,13 +55,13 @@ pub(super) fn describe_move(call: &MoveWrites, status: &MigrationStatus) -> Effe
     Effect { text: parts.join(" "), needs_name: call.force || call.accepted.loses_data() }
 }
 
-/// It fails while a move is ordered, because nobody could say where the writes would stay.
+/// It fails while a cutover is ordered, because nobody could say where the writes would stay.
 pub(super) fn describe_end(name: &str, spec: &Migration, status: &MigrationStatus) -> Result<Effect> {
     let leads = status.phase == MigrationPhase::Leading;
     if status.phase.is_begun() && leads != (spec.writes == Some(WritesGo::Here)) {
         let flag = if leads { "" } else { " --back" };
         return Err(Error::Refused(format!(
-            "a move of the writes is ordered, but not done. Wait for it, or withdraw it: kubectl pgherd move-writes {name}{flag}"
+            "a cutover is ordered, but not done. Wait for it, or withdraw it: kubectl pgherd move-writes {name}{flag}"
         )));
     }
     let text = match (leads, &status.former_server_writes) {

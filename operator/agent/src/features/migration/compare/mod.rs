@@ -17,10 +17,9 @@ use serde_json::json;
 
 use self::table::compare_table;
 use super::{
-    MigrationError,
-    carry::large_objects::{self, Purpose},
-    connect_here,
+    MigrationError, connect_here,
     end::{find_begun, list_source_names},
+    final_sync::large_objects::{self, Purpose},
     follow::failures::count_copied,
     hosted::former_role,
     servers::{
@@ -140,7 +139,7 @@ async fn list_uncarried(link: &Link) -> Result<Vec<String>, SqlError> {
         link.roll_back().await?;
     }
     let mut found = Vec::from_iter(describe("large objects", walked)?);
-    let [led, followed] = list_tables(link, Rows::Carried).await?;
+    let [led, followed] = list_tables(link, Rows::FinalSyncRecord).await?;
     // The comparison of the schemas names a table that one server lacks.
     for (name, table) in &led {
         if let Some(other) = followed.get(name) {

@@ -7,7 +7,7 @@ use crate::{
 };
 
 const FUNCTION: &str = include_str!("guard.sql");
-/// Some hosted services permit no event triggers. The schemas are compared before the writes move in any case.
+/// Some hosted services permit no event triggers. The schemas are compared before the cutover in any case.
 const CREATE_TRIGGERS: &str = "DO $install$ BEGIN \
       DROP EVENT TRIGGER IF EXISTS pgherd_migration_ddl; \
       DROP EVENT TRIGGER IF EXISTS pgherd_migration_drop; \

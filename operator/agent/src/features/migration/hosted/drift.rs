@@ -1,4 +1,4 @@
-//! The source's schema can change where it permits no guard, or past the guard. This finds such changes before the writes move.
+//! The source's schema can change where it permits no guard, or past the guard. This finds such changes before the cutover.
 
 use pgherd_core::{
     moving::definitions::{Definitions, list_drifted, list_unequal},

@@ -123,7 +123,7 @@ impl Rights {
     }
 
     /// Adds the right to subscribe. False if the source has no way to grant it.
-    pub(crate) async fn add_way_back(&mut self, admin: &Session) -> Result<bool, SqlError> {
+    pub(crate) async fn add_failback(&mut self, admin: &Session) -> Result<bool, SqlError> {
         if may_subscribe(admin).await? {
             return Ok(true);
         }
@@ -145,7 +145,7 @@ pub(crate) async fn find_foreign_owners(session: &Session, database: &str) -> Re
     let owners = session.list(&render_query(query)).await?.join(", ");
     Ok((!owners.is_empty()).then(|| {
         format!(
-            "there would be no way back, because the login is no member of {owners}, and can't write to their tables in the database \
+            "there would be no failback, because the login is no member of {owners}, and can't write to their tables in the database \
              {database}: remove spec.migration.wayBack"
         )
     }))

@@ -31,7 +31,7 @@ pub(crate) async fn observe(pair: Pair<'_>) -> Result<Ground, SqlError> {
     let mut ground = Ground { streams: observe_streams(pair).await?, ..Ground::default() };
     for ((database, own), (_, source)) in pair.ours.databases.iter().zip(&pair.theirs.databases) {
         let (there, here) = tokio::try_join!(describe(source), describe(own))?;
-        // The way back needs only its stream, so it asks nothing about the source's clients.
+        // A failback needs only its stream, so it asks nothing about the source's clients.
         let writes = if pair.we_lead { BTreeMap::new() } else { count_transactions(own).await? };
         let (led, followed) = if pair.we_lead { (&here, &there) } else { (&there, &here) };
         for (name, table) in led {

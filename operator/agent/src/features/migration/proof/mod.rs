@@ -1,4 +1,4 @@
-//! Proves that both servers have the same rows, before the writes move and while clients write.
+//! Proves that both servers have the same rows, before the cutover and while clients write.
 //!
 //! Each table is compared once. The result holds while the stream of changes has no gap and the table keeps its stamp, and the pause
 //! only checks these two things. [`crate::state::migration::proofs`] says why that is enough.
@@ -197,7 +197,7 @@ pub(super) async fn confirm(
     Err(MigrationError::Refused(why))
 }
 
-/// Whether each slot of the leader meets the condition, in which `$1` is the position at which the move has made it.
+/// Whether each slot of the leader meets the condition, in which `$1` is the position at which the cutover has made it.
 async fn are_slots(pair: Pair<'_>, inheritance: &Inheritance, condition: &str) -> Result<bool, SqlError> {
     let query = format!("SELECT FROM pg_replication_slots WHERE slot_name = ({SLOT}) AND {condition}::text::pg_lsn");
     for ((_, session), position) in pair.leader().databases.iter().zip(&inheritance.slots) {
@@ -208,8 +208,8 @@ async fn are_slots(pair: Pair<'_>, inheritance: &Inheritance, condition: &str) -
     Ok(true)
 }
 
-/// Runs `subscribe`, by which the source begins to follow after a move. The proof of that move then holds for the way back too, if the
-/// stream is seen to begin where the move has ended. Otherwise the tables are compared again.
+/// Runs `subscribe`, by which the source begins to follow after a cutover. The proof of that cutover then holds for the failback too, if the
+/// stream is seen to begin where the cutover has ended. Otherwise the tables are compared again.
 pub(super) async fn pass_on(
     pair: Pair<'_>,
     memory: &mut ProofMemory,

@@ -16,7 +16,7 @@ use crate::{
 const FORMAT: u32 = 1;
 const READ: &str =
     "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname = 'pgherd_migration'";
-/// A move that is interrupted so often may be the cause itself.
+/// A cutover that is interrupted so often may be the cause itself.
 const CLOSINGS: u32 = 3;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,8 +27,9 @@ pub(crate) struct Journal {
     pub(crate) lost: Option<String>,
     pub(crate) attempt: Option<Attempt>,
     pub(crate) forced: Option<Forced>,
-    /// None unless the last move here has brought the data that is not replicated. Only then may that data replace the source's.
-    pub(crate) carried: Option<Carried>,
+    /// None unless the last cutover here has brought the data that is not replicated. Only then may that data replace the source's.
+    #[serde(rename = "carried")]
+    pub(crate) synced: Option<FinalSyncRecord>,
 }
 
 /// What the user has asked for.
@@ -40,7 +41,7 @@ pub(crate) struct Order {
     force: bool,
 }
 
-/// How far the last move has come.
+/// How far the last cutover has come.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Attempt {
@@ -68,11 +69,11 @@ pub(crate) struct Forced {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Carried {
+pub(crate) struct FinalSyncRecord {
     /// The tables and the databases that were left out.
     pub(crate) left_out_rows: Vec<String>,
     pub(crate) left_out_large_objects: Vec<String>,
-    /// The rows in the table of marks. An agent that carries nothing adds some with each move.
+    /// The rows in the table of marks. An agent without a final sync adds some with each cutover.
     pub(crate) marks: i64,
 }
 
@@ -106,7 +107,7 @@ impl Journal {
         }
     }
 
-    /// `force` that has stayed in the manifest must not force a move in the other direction too.
+    /// `force` that has stayed in the manifest must not force a cutover in the other direction too.
     pub(crate) fn is_forced(&self, order: Order) -> bool {
         order.force
             && self.forced.as_ref().is_none_or(|last| last.order == order || last.order.attempt != order.attempt)

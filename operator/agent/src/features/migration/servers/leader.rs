@@ -15,7 +15,7 @@ pub(crate) enum Leader {
     HereBesideSource,
 }
 
-/// After a move that `was_forced`, the source may never have been closed.
+/// After a cutover that `was_forced`, the source may never have been closed.
 pub(crate) async fn find_leader(theirs: &Side, ours: &Side, was_forced: bool) -> Result<Leader, MigrationError> {
     let (we_follow, they_follow) = (ours.follows().await?, theirs.follows().await?);
     let unless_following = if we_follow { Leader::Source } else { Leader::Here };

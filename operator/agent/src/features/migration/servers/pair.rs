@@ -37,7 +37,7 @@ impl<'a> Pair<'a> {
         if self.we_lead { MigrationPhase::Leading } else { MigrationPhase::Following }
     }
 
-    /// The same servers after a move.
+    /// The same servers after a cutover.
     pub(crate) fn turned(self) -> Self {
         Self { we_lead: !self.we_lead, ..self }
     }

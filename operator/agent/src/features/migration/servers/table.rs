@@ -38,7 +38,7 @@ const RUN_CONFINED: &str = "SELECT format('%s CREATE MATERIALIZED VIEW pgherd_mi
 pub(crate) enum Rows {
     Replicated,
     /// Those of unlogged tables, and those that users have added to the tables of extensions.
-    Carried,
+    FinalSyncRecord,
 }
 
 /// A table on one server.

@@ -60,7 +60,7 @@ async fn survey_login(plan: &Plan<'_>, theirs: &Side, moment: Moment) -> Result<
         let rights = Rights::observe(&theirs.admin, &theirs.names()).await?;
         blockers.extend(rights.describe(plan, &theirs.admin).await?);
     }
-    if theirs.is_hosted && plan.options().way_back.is_some() {
+    if theirs.is_hosted && plan.options().failback.is_some() {
         for (name, session) in &theirs.databases {
             blockers.extend(rights::find_foreign_owners(session, name).await?);
         }

@@ -9,7 +9,7 @@ use crate::{
     features::migration::{
         COPY_TIMEOUT, MigrationError, connect_here,
         copy::database::{exists, has_own_tables},
-        hand_over::way_back,
+        cutover::failback,
         hosted::{
             dump, former_role,
             rights::{Rights, find_foreign_owners},
@@ -62,7 +62,7 @@ pub(crate) async fn refuse_blockers(plan: &Plan<'_>, waiting: &[&Moving]) -> Res
     blockers.extend(list_of_options(plan, [&admin, &ours]).await?);
     let names: Vec<&str> = waiting.iter().map(|database| database.there.as_str()).collect();
     let mut rights = if source.is_hosted() { Some(Rights::observe(&admin, &names).await?) } else { None };
-    let mut against_way_back = Vec::new();
+    let mut against_failback = Vec::new();
     for Moving { there, here } in waiting {
         if exists(&ours, here).await? && has_own_tables(&connect_here(layout, here, COPY_TIMEOUT).await?).await? {
             blockers.push(format!(
@@ -81,12 +81,12 @@ pub(crate) async fn refuse_blockers(plan: &Plan<'_>, waiting: &[&Moving]) -> Res
         };
         if let Some(rights) = &mut rights {
             rights.add_database(&theirs, there).await?;
-            against_way_back.extend(find_foreign_owners(&theirs, there).await?);
+            against_failback.extend(find_foreign_owners(&theirs, there).await?);
         }
         blockers.extend(list_of_database(&theirs, &ours, there).await?);
     }
     if let Some(rights) = rights {
-        let of_login = list_of_login(plan, &admin, rights, against_way_back).await?;
+        let of_login = list_of_login(plan, &admin, rights, against_failback).await?;
         blockers.splice(..0, of_login);
     }
     let mut text = match blockers.as_slice() {
@@ -107,15 +107,15 @@ async fn list_of_login(
     mut rights: Rights,
     foreign_owners: Vec<String>,
 ) -> Result<Vec<String>, SqlError> {
-    let mut against_way_back = Vec::new();
-    if way_back::is_wanted(plan) {
-        against_way_back.extend(foreign_owners.into_iter().filter(|_| !rights.lacks_owners()));
-        if !rights.add_way_back(admin).await? {
-            let blocker = "the source lets only superusers create a subscription, so there is no way back: remove spec.migration.wayBack";
-            against_way_back.push(blocker.to_owned());
+    let mut against_failback = Vec::new();
+    if failback::is_wanted(plan) {
+        against_failback.extend(foreign_owners.into_iter().filter(|_| !rights.lacks_owners()));
+        if !rights.add_failback(admin).await? {
+            let blocker = "the source lets only superusers create a subscription, so there is no failback: remove spec.migration.wayBack";
+            against_failback.push(blocker.to_owned());
         }
     }
-    Ok([rights.describe(plan, admin).await?, against_way_back].concat())
+    Ok([rights.describe(plan, admin).await?, against_failback].concat())
 }
 
 /// The fields that can't have their effect on this source.
@@ -149,8 +149,8 @@ async fn list_of_servers(plan: &Plan<'_>, theirs: &Session, ours: &Session) -> R
         ),
         false => "in a PostgresCluster set spec.postgresql.parameters.wal_level".to_owned(),
     };
-    // Whoever leads is read by logical decoding. This cluster needs that only for the way back.
-    let of_own = way_back::is_wanted(plan).then_some("set spec.postgresql.parameters.wal_level");
+    // Whoever leads is read by logical decoding. This cluster needs that only for the failback.
+    let of_own = failback::is_wanted(plan).then_some("set spec.postgresql.parameters.wal_level");
     for (session, server, whose, remedy, limits) in [
         (theirs, &there, "the other server", Some(of_source.as_str()), ["max_replication_slots", "max_wal_senders"]),
         (ours, &here, "this cluster", of_own, ["max_logical_replication_workers", "max_worker_processes"]),

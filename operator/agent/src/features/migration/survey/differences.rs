@@ -14,7 +14,7 @@ use crate::{
             settings::{self, normalize},
             views,
         },
-        hand_over::way_back,
+        cutover::failback,
         servers::{
             plan::Plan,
             side::Side,
@@ -120,14 +120,14 @@ pub(crate) async fn compare_servers(
     }
     for (name, session) in &ours.databases {
         let what = format!(
-            "materialized views of the database {name} are refreshed before the writes move here, but not when they go back"
+            "materialized views of the database {name} are refreshed before the cutover, but not before a failback"
         );
-        let filled = if way_back::is_wanted(plan) { views::list_filled(session).await? } else { BTreeMap::new() };
+        let filled = if failback::is_wanted(plan) { views::list_filled(session).await? } else { BTreeMap::new() };
         tell(&mut found, &what, &Vec::from_iter(filled.into_keys()));
     }
     let is_before_16 = observe_major(&theirs.admin).await? < 16;
     // A single owner has all the data anyway.
-    if is_before_16 && owners.len() > 1 && way_back::is_wanted(plan) {
+    if is_before_16 && owners.len() > 1 && failback::is_wanted(plan) {
         let what = "while a server before PostgreSQL 16 follows, it runs triggers and checks of these owners of tables as superuser";
         tell(&mut found, what, &Vec::from_iter(owners));
     }

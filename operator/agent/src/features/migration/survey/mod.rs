@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::{
     MigrationError,
     copy::{properties::Properties, revoked, settings},
-    hand_over::way_back,
+    cutover::failback,
     hosted::drift::{self, Checked},
     servers::pair::Pair,
 };
@@ -78,12 +78,12 @@ async fn survey_clients(
     let mut found = writers::survey(pair.leader(), &plan.options().accepted_superusers).await?;
     if !pair.we_lead {
         found.extend(admission::survey(plan, [pair.theirs, pair.ours], moment).await?);
-        // The move waits only for a way back that the user has asked for.
-        let severity = if plan.options().way_back.is_some() { Severity::Blocker } else { Severity::Remark };
+        // The cutover waits only for a failback that the user has asked for.
+        let severity = if plan.options().failback.is_some() { Severity::Blocker } else { Severity::Remark };
         if severity == Severity::Blocker && moment == Moment::BeforeMove {
-            memory.way_back = None;
+            memory.failback = None;
         }
-        found.extend(Findings::of(severity, way_back::find_blocker(plan, pair.ours, &mut memory.way_back).await?));
+        found.extend(Findings::of(severity, failback::find_blocker(plan, pair.ours, &mut memory.failback).await?));
     }
     Ok(found)
 }

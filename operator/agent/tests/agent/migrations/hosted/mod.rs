@@ -59,9 +59,9 @@ async fn all_missing_rights_are_named_at_once_and_running_the_statements_is_enou
     let refusal = migrate(&own.instance.agent, request.clone()).await.unwrap_err().to_string();
     assert!(refusal.ends_with("run: ALTER ROLE mover REPLICATION;"), "{refusal}");
     source.sql("shop", "ALTER ROLE mover REPLICATION");
-    let mut with_way_back = request.clone();
-    with_way_back.options.way_back = Some(("localhost".into(), 5432));
-    let refusal = migrate(&own.instance.agent, with_way_back).await.unwrap_err().to_string();
+    let mut with_failback = request.clone();
+    with_failback.options.failback = Some(("localhost".into(), 5432));
+    let refusal = migrate(&own.instance.agent, with_failback).await.unwrap_err().to_string();
     let remedy =
         if major_version() >= 16 { "GRANT pg_create_subscription TO mover;" } else { "remove spec.migration.wayBack" };
     assert!(refusal.ends_with(remedy), "{refusal}");
@@ -175,10 +175,10 @@ async fn a_schema_change_without_a_guard_stops_the_move_until_both_servers_have_
 async fn the_source_follows_with_an_ordinary_login_where_it_may_subscribe() {
     let (source, own) = start_shop().await;
     let (grants, mut request) = (source.list_grants(), source.request(&own, MigrationGoal::Here));
-    request.options.way_back = Some(("localhost".into(), own.instance.agent.layout.postgres_port));
+    request.options.failback = Some(("localhost".into(), own.instance.agent.layout.postgres_port));
     if major_version() < 16 {
         let refusal = migrate(&own.instance.agent, request).await.unwrap_err().to_string();
-        assert!(refusal.contains("so there is no way back"), "{refusal}");
+        assert!(refusal.contains("so there is no failback"), "{refusal}");
         return own.instance.terminate().await;
     }
     source.sql("shop", "GRANT pg_create_subscription TO mover");

@@ -27,7 +27,7 @@ async fn the_realistic_fixture_moves_in_under_a_writer() {
         }
         acknowledged
     };
-    let move_writes = async {
+    let cut_over = async {
         assert_eq!(comparison::list_tables(&own, &[Verdict::Differs, Verdict::Unchecked]).await, [""; 0]);
         let expected = ["event trigger announce_schema (only on the source)", "postgres", "rdsadmin (not readable)"];
         assert_eq!(comparison::list_objects(&own).await, expected);
@@ -35,7 +35,7 @@ async fn the_realistic_fixture_moves_in_under_a_writer() {
         request.goal = MigrationGoal::Here;
         arrive(&own, &request, MigrationPhase::Leading).await;
     };
-    let (acknowledged, ()) = tokio::join!(write, move_writes);
+    let (acknowledged, ()) = tokio::join!(write, cut_over);
 
     let count = "SELECT count(*) FROM sales.subscriber WHERE mail ~ 'writer'";
     let arrived = try_here(&own, "shop", "shop", count).unwrap();

@@ -54,9 +54,9 @@ async fn a_supabase_project_moves_with_its_users_once_its_services_can_log_in() 
     assert_eq!(source.sql("postgres", INSTALLED), "");
 
     source.let_administrator_publish();
-    let mut with_way_back = request.clone();
-    with_way_back.options.way_back = Some(("localhost".into(), 5432));
-    let refusal = refuse(&own, &with_way_back).await;
+    let mut with_failback = request.clone();
+    with_failback.options.failback = Some(("localhost".into(), 5432));
+    let refusal = refuse(&own, &with_failback).await;
     assert!(refusal.contains("no member of supabase_auth_admin, supabase_storage_admin"), "{refusal}");
 
     let services =

@@ -1,4 +1,4 @@
-//! Each role in use must be able to log in here before the writes move, also if the migration's login is a superuser.
+//! Each role in use must be able to log in here before the cutover, also if the migration's login is a superuser.
 
 use std::{
     process::{Child, Stdio},

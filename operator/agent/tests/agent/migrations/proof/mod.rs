@@ -1,6 +1,6 @@
-//! The writes move only if both servers are equal, and a move that fails leaves the source open.
+//! A cutover happens only if both servers are equal, and one that fails leaves the source open.
 
-mod carry;
+mod final_sync;
 mod harm;
 mod pause;
 mod stream;

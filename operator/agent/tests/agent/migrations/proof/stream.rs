@@ -95,7 +95,7 @@ async fn a_row_that_changes_all_the_time_neither_blocks_the_move_nor_hides_a_dif
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_gap_in_the_stream_of_the_way_back_is_named_and_the_source_is_not_overwritten() {
+async fn a_gap_in_the_stream_of_the_failback_is_named_and_the_source_is_not_overwritten() {
     let mut it = Migration::begin(Login::Superuser, USERS).await;
     it.arrive(MigrationGoal::Here).await;
     std::mem::swap(&mut it.source, &mut it.own);

@@ -3,7 +3,7 @@
 use pgherd_agent::steps::standby::source_server::{QuestionError, former::observe_former_server};
 use pgherd_core::agent_api::{FormerServerQuestion, HostAnswer, ReplicaLogin, ServerAccess};
 
-use super::{LOGIN, debian::Debian, way_back::move_in_and_follow};
+use super::{LOGIN, debian::Debian, failback::move_in_and_follow};
 use crate::support::Instance;
 
 fn build_question(instance: &Instance, ports: &[u16]) -> FormerServerQuestion {

@@ -2,13 +2,13 @@
 
 mod clients;
 mod debian;
+mod failback;
 mod former;
 mod guest;
 mod logins;
 mod patroni;
 mod proof;
 mod readiness;
-mod way_back;
 
 use std::{fs, path::Path};
 

@@ -115,7 +115,7 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
     let next = step.register_after(input.view.register);
     let mark = next.and_then(|register| register.restore.as_ref());
     let id = mark.map(|mark| mark.id.as_str()).or(wanted)?.to_owned();
-    // A newer request is checked beside a restore that has no way back. Its refusal is what the user waits to hear.
+    // A newer request is checked beside a restore that can't be rolled back. Its refusal is what the user waits to hear.
     if let Some(wanted) = wanted.filter(|wanted| *wanted != id && matches!(step, InPlaceStep::Await { .. })) {
         let message = match answer {
             Some(RestoreAnswer::Refused(why)) => Some(format!("{why}. The restore {id} has not ended either")),

@@ -243,7 +243,7 @@ fn written(plan: &Plan) -> Register {
     (**register).clone()
 }
 
-/// The register in which shop-0 restores, with a way back.
+/// The register in which shop-0 restores, and can be rolled back.
 fn begun() -> Register {
     let stopped = Register { released: true, ..written(&plan(&settled(at(1), "1", 1), &mut possible())) };
     written(&plan(&observed(at(1), &stopped, "2", settled(at(1), "1", 1).pods), &mut Memory::default()))

@@ -50,10 +50,12 @@ pub fn plan_upgrade(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan)
     });
     let step = match step {
         InPlaceStep::Write { phase: InPlacePhase::Stopping, .. }
-            if answer == Some(&UpgradeAnswer::Possible) && plan.voters.is_some() && lacks_way_back(input) =>
+            if answer == Some(&UpgradeAnswer::Possible) && plan.voters.is_some() && lacks_rollback_replica(input) =>
         {
             plan.voters = decide_voters_anywhere(input, memory).or(plan.voters.take());
-            InPlaceStep::Wait { why: "it begins once two replicas vote, so that one can keep the way back".to_owned() }
+            InPlaceStep::Wait {
+                why: "it begins once two replicas vote, so that one can keep the old data for a rollback".to_owned(),
+            }
         }
         step => step,
     };
@@ -70,7 +72,7 @@ pub fn plan_upgrade(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan)
 }
 
 /// One of the voters keeps the data from before an upgrade, and mode `Preferred` may have left that replica out.
-fn lacks_way_back(input: &PlanInput<'_>) -> bool {
+fn lacks_rollback_replica(input: &PlanInput<'_>) -> bool {
     let register = input.view.register;
     input.cluster.instances >= 3 && (register.pending.is_some() || register.choose_kept().is_none())
 }
@@ -132,7 +134,7 @@ fn restart_former(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     true
 }
 
-/// Somebody gives the way back up, or asks for something else: true then. The request stands until the register has it, since a renewal of the Lease may be faster
+/// Somebody gives the rollback up, or asks for something else: true then. The request stands until the register has it, since a renewal of the Lease may be faster
 /// than the write.
 fn accept(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let Some(value) = input.cluster.requests.upgrade.clone() else { return false };

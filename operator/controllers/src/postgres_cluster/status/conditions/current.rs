@@ -69,7 +69,7 @@ pub(super) fn agents_supported(input: &StatusInput<'_>) -> Option<Draft> {
     (!pods.is_empty()).then(|| Draft::new(AGENTS_SUPPORTED, Status::False, Reason::AgentsOutdated, message))
 }
 
-/// The way back from a major upgrade, for as long as there is one.
+/// The rollback of a major upgrade, for as long as it is possible.
 fn name_kept(input: &StatusInput<'_>) -> Option<String> {
     let (kept, from) = (input.kept()?, input.cluster.status.upgrade.as_ref()?.from);
     Some(format!(

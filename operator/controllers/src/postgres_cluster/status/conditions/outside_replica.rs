@@ -1,4 +1,4 @@
-//! The condition `OutsideReplicaCurrent`: whether the way back is still open.
+//! The condition `OutsideReplicaCurrent`: whether a failback is still possible.
 
 use jiff::SignedDuration;
 use pgherd_crds::{

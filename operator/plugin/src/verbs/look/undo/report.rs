@@ -87,7 +87,7 @@ pub(super) fn finish(
     let mut notes = vec![format!("This covers only {}.", describe_transactions(&accident.list_transactions()))];
     notes.extend(undo.notes.iter().cloned());
     if !call.dry_run {
-        notes.extend(describe_way_back(undo, outcome, &commands.build("undo", &format!("{id} --take-back"))));
+        notes.extend(describe_take_back(undo, outcome, &commands.build("undo", &format!("{id} --take-back"))));
     }
     describe_outcome(id, database, outcome, &notes, call.dry_run).iter().try_for_each(|line| session.say(line))?;
     let has_similar = accident.neighbours.iter().any(|group| group.is_similar);
@@ -108,7 +108,7 @@ pub(super) fn finish(
     Ok(code)
 }
 
-fn describe_way_back(undo: &Undo, outcome: &Outcome, command: &str) -> Vec<String> {
+fn describe_take_back(undo: &Undo, outcome: &Outcome, command: &str) -> Vec<String> {
     let Some(schema) = &outcome.saved_in else {
         let advice = "It has overwritten nothing. To take the undo back, drop what it has created.";
         return (!undo.objects.is_empty()).then(|| advice.to_owned()).into_iter().collect();

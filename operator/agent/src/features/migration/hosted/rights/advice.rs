@@ -34,7 +34,7 @@ impl Rights {
         if let Some(Needed { name, .. }) = needed.iter().find(|role| role.is_administrator && role.needs_superuser) {
             return Ok(vec![format!(
                 "the login {login} would have to be a member of {name}, and from PostgreSQL 16 on only a superuser can grant that role: \
-                 put {name} itself into the Secret's uri, and give your applications another role before the writes move"
+                 put {name} itself into the Secret's uri, and give your applications another role before the cutover"
             )]);
         }
         // A service can give its administrator more rights than the catalog shows, so the login may not need the vendor's roles then.

@@ -1,8 +1,8 @@
 //! Finds out what a promotion would break or change, while the source still serves. It reads only this instance's own copy.
 
 mod catalog;
+mod failback;
 mod settings;
-mod way_back;
 
 use std::{sync::Arc, time::Duration};
 
@@ -74,7 +74,7 @@ async fn check(agent: &Agent) -> Result<Readiness, StepError> {
     let mut found = Readiness { differences: find_differences(agent, &source).await?, ..Readiness::default() };
     catalog::check(agent, &session, &mut found).await?;
     settings::check(agent, &source.shown.unwrap_or_default(), &mut found.differences).await?;
-    found.way_back = Some(way_back::check(agent, &session).await?);
+    found.failback = Some(failback::check(agent, &session).await?);
     Ok(found)
 }
 

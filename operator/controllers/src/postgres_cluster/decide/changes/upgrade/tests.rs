@@ -90,7 +90,7 @@ fn an_upgrade_does_not_begin_while_the_spec_is_invalid() {
 }
 
 #[test]
-fn a_replica_that_was_left_out_votes_before_an_upgrade_so_that_it_can_keep_the_way_back() {
+fn a_replica_that_was_left_out_votes_before_an_upgrade_so_that_it_can_keep_the_old_data() {
     let mut seen = settled(at(1), "1", 1);
     seen.pods[0].helper_images = vec!["next".to_owned()];
     seen.pods[1].node = seen.pods[0].node.clone();

@@ -1,6 +1,6 @@
 //! The status before and after a move by streaming.
 
-use pgherd_core::agent_api::{OutsideReplicaReport, WayBack};
+use pgherd_core::agent_api::{FailbackNeeds, OutsideReplicaReport};
 use pgherd_crds::v1alpha1::{
     conditions::{CLIENTS_ADMITTED, OUTSIDE_REPLICA_CURRENT, SOLE_WRITER},
     postgres_cluster::{
@@ -13,10 +13,10 @@ use super::*;
 const OF_SERVER: &str = "bootstrap: {recovery: {from: {connectionSecretRef: {name: old}}, target: {standby: {}}}}";
 const OUTSIDE: &str = "outsideReplica: {role: mover}";
 
-fn checked(fields: &str, way_back: WayBack) -> StatusSetup {
+fn checked(fields: &str, failback: FailbackNeeds) -> StatusSetup {
     let mut instance = follower(0, 5);
     let own = instance.follower.as_mut().unwrap();
-    own.readiness = Some(Readiness { way_back: Some(way_back), ..Readiness::default() });
+    own.readiness = Some(Readiness { failback: Some(failback), ..Readiness::default() });
     own.source_lsn = Some(Lsn(5));
     let spec = format!("{{instances: 1, storage: {{size: 1Gi}}, {OF_SERVER}, {fields}}}");
     StatusSetup::new(&spec, observed(at(1), &Register::default(), "v", vec![pod(0, Some("replica"), Some(instance))]))
@@ -37,7 +37,7 @@ fn find_word(status: &PostgresClusterStatus, type_: &str) -> Option<String> {
 
 #[test]
 fn the_readiness_waits_for_the_check_of_the_clients_and_names_them_without_blocking() {
-    let mut setup = checked("", WayBack::default());
+    let mut setup = checked("", FailbackNeeds::default());
     assert_eq!(value(&setup.next(), READY_TO_TAKE_OVER), ("Unknown", "Waiting"));
     let lockout = |cause, role: &str| ClientLockout { cause, role: Some(role.into()), message: format!("of {role}") };
     setup.source.lockouts = Some(vec![lockout(LockoutCause::MaybeTls, "report")]);
@@ -55,12 +55,12 @@ fn the_readiness_waits_for_the_check_of_the_clients_and_names_them_without_block
 }
 
 #[test]
-fn the_way_back_names_what_is_missing_and_is_a_difference_only_if_it_is_wanted() {
-    let low = WayBack { low_settings: [("max_wal_senders".into(), (10, 20))].into(), unfit_role: None };
-    let unfit = WayBack { unfit_role: Some("mover".into()), ..WayBack::default() };
+fn the_failback_names_what_is_missing_and_is_a_difference_only_if_it_is_wanted() {
+    let low = FailbackNeeds { low_settings: [("max_wal_senders".into(), (10, 20))].into(), unfit_role: None };
+    let unfit = FailbackNeeds { unfit_role: Some("mover".into()), ..FailbackNeeds::default() };
     let declared = format!("{OUTSIDE}, roles: [{{name: mover, replication: true}}]");
     for (fields, found, blockers, differences) in [
-        (OUTSIDE, WayBack::default(), &[][..], 0),
+        (OUTSIDE, FailbackNeeds::default(), &[][..], 0),
         (OUTSIDE, low.clone(), &["max_wal_senders from 10 to 20"], 1),
         ("", low, &["no outsideReplica", "max_wal_senders"], 0),
         (OUTSIDE, unfit.clone(), &["the role mover"], 1),

@@ -24,7 +24,7 @@ async fn sort_in_german(server: &mut Server) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_role_gets_the_same_answers_after_the_writes_have_moved() {
+async fn each_role_gets_the_same_answers_after_the_cutover() {
     let (mut source, own) = tokio::join!(Server::start(), Server::start());
     sort_in_german(&mut source).await;
     set_up_answers(&source.instance).await;

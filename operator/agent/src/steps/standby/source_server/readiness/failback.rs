@@ -1,6 +1,6 @@
 //! What the source needs to follow this cluster after the promotion. None of it blocks a promotion.
 
-use pgherd_core::{agent_api::WayBack, postgres::standby_minimums::NAMES};
+use pgherd_core::{agent_api::FailbackNeeds, postgres::standby_minimums::NAMES};
 
 use crate::{
     postgres::{probe::observe_settings, sql::Session},
@@ -10,7 +10,7 @@ use crate::{
 const IS_FIT: &str = "SELECT FROM pg_authid WHERE rolname::text = $1 AND rolcanlogin AND (rolreplication OR rolsuper) \
     AND starts_with(rolpassword, 'SCRAM-SHA-256$') AND coalesce(rolvaliduntil > now(), true)";
 
-pub(super) async fn check(agent: &Agent, session: &Session) -> Result<WayBack, StepError> {
+pub(super) async fn check(agent: &Agent, session: &Session) -> Result<FailbackNeeds, StepError> {
     let (config, running) = (agent.config(), observe_settings(session, &NAMES).await?);
     // The control file of a replica has the values of the primary whose WAL it replays.
     let of_source = agent.server.postgres.control().await?.minimums;
@@ -20,7 +20,7 @@ pub(super) async fn check(agent: &Agent, session: &Session) -> Result<WayBack, S
         let needed = running.get(name).copied().max(after_restart)?;
         (needed > source).then(|| (name.to_owned(), (source, needed)))
     });
-    let mut found = WayBack { low_settings: low.collect(), unfit_role: None };
+    let mut found = FailbackNeeds { low_settings: low.collect(), unfit_role: None };
     if let Some(login) = &config.outside_replica
         && session.query(IS_FIT, &[&login.role]).await?.is_empty()
     {

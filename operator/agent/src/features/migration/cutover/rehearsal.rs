@@ -8,10 +8,9 @@ use tokio::time::Instant;
 use crate::{
     base::{causes::describe_chain, findings::tell},
     features::migration::{
-        MigrationError,
-        carry::{self, Choice, Occasion, sequences},
-        connect_here,
+        MigrationError, connect_here,
         copy::views,
+        final_sync::{self, Choice, Occasion, sequences},
         servers::{
             link::{Link, READ_TIMEOUT},
             mark,
@@ -103,7 +102,7 @@ impl Work {
 
     async fn measure(&self) -> Result<Rehearsal, MigrationError> {
         let began = Instant::now();
-        let parts = carry::copy(&self.links, &self.choice, Occasion::Rehearsal).await?;
+        let parts = final_sync::copy(&self.links, &self.choice, Occasion::Rehearsal).await?;
         Ok(Rehearsal { blockers: Vec::new(), pause: began.elapsed(), parts })
     }
 
@@ -114,7 +113,7 @@ impl Work {
             return Ok(());
         }
         own.execute("SET client_connection_check_interval = '1s'").await?;
-        // The rows that the source's refresh has read must be here first. A follower that is stuck keeps the writes from moving anyway.
+        // The rows that the source's refresh has read must be here first. A follower that is stuck blocks the cutover anyway.
         let active = "SELECT FROM pg_replication_slots WHERE active AND database = $1::text AND slot_name ~ '^pgherd_migration_'";
         if !self.admin.query(active, &[&link.leading_database]).await?.is_empty()
             && !mark::pass(&self.admin, &[&link.leading_database], CATCH_UP_TIMEOUT).await?

@@ -1,5 +1,5 @@
-//! Brings over what logical replication does not: sequences, large objects, and the rows of unlogged tables and of extensions' tables.
-//! It is rehearsed while clients write, and repeated in the pause.
+//! The final sync brings over what logical replication does not: sequences, large objects, and the rows of unlogged tables and of
+//! extensions' tables. It is rehearsed while clients write, and repeated in the pause.
 
 pub(super) mod large_objects;
 mod numbers;
@@ -15,7 +15,7 @@ use self::large_objects::Purpose;
 use super::{
     MigrationError,
     servers::{
-        journal::Carried,
+        journal::FinalSyncRecord,
         link::Link,
         table::{Rows, list_tables},
     },
@@ -41,11 +41,11 @@ impl Choice {
         Self { is_nothing: false, left_out_rows, left_out_large_objects }
     }
 
-    /// What has never come here must not replace the source's data on the way back.
-    pub(super) fn within(mut self, carried: Option<&Carried>) -> Self {
-        let Some(carried) = carried else { return Self { is_nothing: true, ..self } };
-        self.left_out_rows.extend_from_slice(&carried.left_out_rows);
-        self.left_out_large_objects.extend_from_slice(&carried.left_out_large_objects);
+    /// What has never come here must not replace the source's data in a failback.
+    pub(super) fn within(mut self, synced: Option<&FinalSyncRecord>) -> Self {
+        let Some(synced) = synced else { return Self { is_nothing: true, ..self } };
+        self.left_out_rows.extend_from_slice(&synced.left_out_rows);
+        self.left_out_large_objects.extend_from_slice(&synced.left_out_large_objects);
         self
     }
 }
@@ -89,7 +89,7 @@ async fn copy_tables(
     occasion: Occasion,
     parts: &mut Vec<(Duration, String)>,
 ) -> Result<(), MigrationError> {
-    let [led, followed] = list_tables(link, Rows::Carried).await?;
+    let [led, followed] = list_tables(link, Rows::FinalSyncRecord).await?;
     for (name, table) in &led {
         // The source lacks the extensions that only this cluster has.
         if choice.left_out_rows.contains(name)

@@ -8,7 +8,7 @@ use super::pause::Terms;
 use crate::{
     features::migration::{
         MigrationError, TIMEOUT,
-        carry::sequences::{self, Values},
+        final_sync::sequences::{self, Values},
         follow::{follower_writes, suspension},
         proof,
         servers::{
@@ -28,7 +28,7 @@ use crate::{
 const LONG: Duration = Duration::from_secs(2);
 /// A mark that arrives within this time shows that the follower has no backlog.
 const QUICK: Duration = Duration::from_millis(200);
-/// On servers that are always slower than that, the move goes on after so many marks.
+/// On servers that are always slower than that, the cutover goes on after so many marks.
 const MARKS: usize = 10;
 
 /// What the pause needs.
@@ -53,7 +53,7 @@ pub(super) async fn prepare(pair: Pair<'_>, terms: &Terms<'_>) -> Result<Prepare
         let known = sequences::read(follower).await?;
         prepared.sequences.push(if is_forced { known } else { sequences::copy(leader, follower, &known).await? });
         suspension::try_resume(follower).await?;
-        if terms.has_way_back {
+        if terms.has_failback {
             drop_slot(follower, Duration::ZERO).await?;
             make_slot(follower).await?;
             drop_slot(follower, TIMEOUT).await?;

@@ -19,7 +19,7 @@ use crate::{
     state::migration::MigrationMemory,
 };
 
-/// `trouble` says why the source was not reached. It is returned unless the move is or was forced.
+/// `trouble` says why the source was not reached. It is returned unless the cutover is or was forced.
 pub(crate) async fn without_source(
     layout: &Layout,
     request: &MigrationRequest,
@@ -39,7 +39,7 @@ pub(crate) async fn without_source(
     match journal.forced {
         Some(Forced { missing, .. }) if ours.is_open().await? == Some(true) => {
             guard::remove(&ours).await?;
-            let outlook = Some(MigrationOutlook { has_way_back: Some(false), ..MigrationOutlook::default() });
+            let outlook = Some(MigrationOutlook { has_failback: Some(false), ..MigrationOutlook::default() });
             let brief = MigrationReport::brief(MigrationPhase::Leading, Some(describe_missing(&missing)));
             Ok(MigrationReport { outlook, missing: Some(missing), ..brief })
         }
@@ -48,7 +48,7 @@ pub(crate) async fn without_source(
 }
 
 pub(crate) fn describe_missing(missing: &str) -> String {
-    format!("the move was forced, so there is no way back, and data may be missing: {missing}")
+    format!("the cutover was forced, so there is no failback, and data may be missing: {missing}")
 }
 
 async fn open(
@@ -69,7 +69,7 @@ async fn open(
         missing.extend(journal.lost.take());
         note_arrival(ours).await?;
         (journal.forced, journal.lost) = (Some(Forced { order, missing: missing.join("; ") }), Some(FORCED.to_owned()));
-        (journal.attempt, journal.carried) = (None, None);
+        (journal.attempt, journal.synced) = (None, None);
         journal.write(ours).await?;
     }
     for (_, session) in &ours.databases {

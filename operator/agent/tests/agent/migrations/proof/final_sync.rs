@@ -58,7 +58,7 @@ async fn what_takes_too_long_blocks_the_move_until_the_user_accepts_the_pause_or
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn rows_that_stayed_behind_are_named_by_compare_and_survive_the_way_back() {
+async fn rows_that_stayed_behind_are_named_by_compare_and_survive_the_failback() {
     let mut it = Migration::prepare(Login::Superuser, &format!("{FILES}; {CACHE}")).await;
     (it.request.options.left_out_rows, it.request.options.left_out_large_objects) =
         (vec!["public.cache".into()], vec!["app".into()]);

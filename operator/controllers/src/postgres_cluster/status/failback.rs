@@ -1,11 +1,11 @@
 //! `status.standby.wayBack`.
 
-use pgherd_core::agent_api::WayBack;
+use pgherd_core::agent_api::FailbackNeeds;
 use pgherd_crds::v1alpha1::postgres_cluster::{SettingToRaise, WayBackStatus};
 
 use crate::postgres_cluster::validate::ValidatedCluster;
 
-pub(super) fn build_way_back(cluster: &ValidatedCluster, found: &WayBack) -> WayBackStatus {
+pub(super) fn build_failback(cluster: &ValidatedCluster, found: &FailbackNeeds) -> WayBackStatus {
     let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
     let settings: Vec<SettingToRaise> = found
         .low_settings

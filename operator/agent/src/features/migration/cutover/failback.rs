@@ -1,10 +1,10 @@
-//! How the source reaches this cluster, to follow it after the move.
+//! How the source reaches this cluster, to follow it after the cutover.
 
 use std::time::Duration;
 
 use pgherd_core::postgres::{
     quote::{quote_identifier, quote_literal},
-    roles::WAY_BACK_ROLE,
+    roles::FAILBACK_ROLE,
     session_settings::Login,
 };
 use sha2::{Digest, Sha256};
@@ -28,7 +28,7 @@ const TRUSTED_FOR: Duration = Duration::from_secs(6 * 60 * 60);
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// The source's login to this cluster. Its superusers can read the password.
-pub(crate) struct WayBack {
+pub(crate) struct FailbackLogin {
     hosts: Vec<(String, u16)>,
     user: String,
     password: String,
@@ -36,16 +36,16 @@ pub(crate) struct WayBack {
     is_plain: bool,
 }
 
-impl WayBack {
+impl FailbackLogin {
     /// A hosted source gets an ordinary login. Its password is derived from the superuser's, so nothing more has to be stored.
     pub(crate) fn new(plan: &Plan<'_>) -> Result<Self, AccessError> {
         let own: Config = plan.request.own.uri.parse().map_err(AccessError::Uri)?;
         let password = own.get_password().ok_or(AccessError::Lacks("password"))?;
-        let hosts = plan.options().way_back.clone().map_or_else(|| list_hosts(&own), |address| vec![address]);
+        let hosts = plan.options().failback.clone().map_or_else(|| list_hosts(&own), |address| vec![address]);
         let is_plain = own.get_ssl_mode() == SslMode::Disable;
         Ok(if plan.source.is_hosted() {
-            let password = hex::encode(Sha256::digest([WAY_BACK_ROLE.as_bytes(), password].concat()));
-            Self { hosts, user: WAY_BACK_ROLE.to_owned(), password, login: Login::Ordinary, is_plain }
+            let password = hex::encode(Sha256::digest([FAILBACK_ROLE.as_bytes(), password].concat()));
+            Self { hosts, user: FAILBACK_ROLE.to_owned(), password, login: Login::Ordinary, is_plain }
         } else {
             let (user, password) = (own.get_user().unwrap_or_default().to_owned(), String::from_utf8_lossy(password));
             Self { hosts, user, password: password.into_owned(), login: Login::Superuser { major: None }, is_plain }
@@ -62,8 +62,8 @@ impl WayBack {
             (quote_literal(&self.password), Vec::from_iter(ours.names().into_iter().map(quote_identifier)));
         ours.admin
             .execute_hidden(&format!(
-                "{verb} ROLE {WAY_BACK_ROLE} LOGIN REPLICATION NOSUPERUSER PASSWORD {password}; \
-                 GRANT CONNECT ON DATABASE {} TO {WAY_BACK_ROLE}",
+                "{verb} ROLE {FAILBACK_ROLE} LOGIN REPLICATION NOSUPERUSER PASSWORD {password}; \
+                 GRANT CONNECT ON DATABASE {} TO {FAILBACK_ROLE}",
                 databases.join(", ")
             ))
             .await
@@ -105,12 +105,12 @@ impl WayBack {
     }
 }
 
-/// Whether the source is to follow this cluster after the move.
+/// Whether the source is to follow this cluster after the cutover.
 pub(crate) fn is_wanted(plan: &Plan<'_>) -> bool {
-    !plan.source.is_hosted() || plan.options().way_back.is_some()
+    !plan.source.is_hosted() || plan.options().failback.is_some()
 }
 
-/// A sentence if there would be no way back. It is for the time in which this cluster follows.
+/// A sentence if there would be no failback. It is for the time in which this cluster follows.
 pub(crate) async fn find_blocker(
     plan: &Plan<'_>,
     ours: &Side,
@@ -124,20 +124,20 @@ pub(crate) async fn find_blocker(
     let verdict = match memory.as_ref().and_then(|known| known.recall(&question)) {
         Some(verdict) => verdict.clone(),
         None => {
-            let verdict = WayBack::new(plan)?.try_out(plan, ours).await?;
+            let verdict = FailbackLogin::new(plan)?.try_out(plan, ours).await?;
             let lasts = if verdict == Verdict::Works { TRUSTED_FOR } else { RETRY_AFTER };
             memory.insert(Remembered::new(question, verdict, lasts)).answer.clone()
         }
     };
     let Verdict::Fails(why) = verdict else { return Ok(None) };
     Ok(Some(format!(
-        "there would be no way back, because the source can't subscribe to this cluster (give it an address in spec.migration.wayBack \
+        "there would be no failback, because the source can't subscribe to this cluster (give it an address in spec.migration.wayBack \
          that it reaches): {why}"
     )))
 }
 
 async fn has_role(admin: &Session) -> Result<bool, SqlError> {
-    Ok(!admin.query("SELECT FROM pg_roles WHERE rolname = $1", &[&WAY_BACK_ROLE]).await?.is_empty())
+    Ok(!admin.query("SELECT FROM pg_roles WHERE rolname = $1", &[&FAILBACK_ROLE]).await?.is_empty())
 }
 
 /// Drops the ordinary login, if there is one.
@@ -146,7 +146,7 @@ pub(crate) async fn drop_login(admin: &Session) -> Result<(), SqlError> {
         return Ok(());
     }
     let revoke = format!(
-        "SELECT format('REVOKE ALL ON DATABASE %I FROM {WAY_BACK_ROLE};', datname) FROM pg_database WHERE datacl::text ~ '{WAY_BACK_ROLE}='"
+        "SELECT format('REVOKE ALL ON DATABASE %I FROM {FAILBACK_ROLE};', datname) FROM pg_database WHERE datacl::text ~ '{FAILBACK_ROLE}='"
     );
-    admin.execute(&format!("{} DROP ROLE {WAY_BACK_ROLE}", admin.list(&revoke).await?.concat())).await
+    admin.execute(&format!("{} DROP ROLE {FAILBACK_ROLE}", admin.list(&revoke).await?.concat())).await
 }

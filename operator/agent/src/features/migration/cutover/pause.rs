@@ -10,12 +10,12 @@ use crate::{
     base::causes::describe_chain,
     features::migration::{
         MigrationError, TIMEOUT,
-        carry::{self, Choice, Occasion, sequences},
+        final_sync::{self, Choice, Occasion, sequences},
         follow::guard,
         hosted::drift::Checked,
         proof::{self, Standing},
         servers::{
-            journal::{Attempt, Carried, Forced, Journal, Order},
+            journal::{Attempt, FinalSyncRecord, Forced, Journal, Order},
             mark,
             objects::count_marks,
             pair::Pair,
@@ -28,20 +28,20 @@ use crate::{
     state::migration::proofs::Proofs,
 };
 
-/// A forced move leaves the servers different, so neither may follow the other.
+/// A forced cutover leaves the servers different, so neither may follow the other.
 pub(crate) const FORCED: &str = "a forced move has ended the replication";
 
-/// What one move of the writes has to observe.
+/// What one cutover has to observe.
 pub(super) struct Terms<'a> {
     pub(super) order: Order,
     /// The former leader is to follow, so the new one needs slots.
-    pub(super) has_way_back: bool,
+    pub(super) has_failback: bool,
     /// The schemas of a leader whose guard may miss a change.
     pub(super) schemas: Option<Checked<'a>>,
     pub(super) standing: &'a Standing,
     pub(super) proofs: Proofs,
     pub(super) choice: Choice,
-    /// The move is forced past these blockers.
+    /// The cutover is forced past these blockers.
     pub(super) overruled: Option<Vec<String>>,
 }
 
@@ -52,7 +52,7 @@ pub(super) enum Ending {
     Failed(String),
 }
 
-/// An error means that the move was interrupted. The next call finds out how far it has come.
+/// An error means that the cutover was interrupted. The next call finds out how far it has come.
 pub(super) async fn run(
     pair: Pair<'_>,
     terms: &Terms<'_>,
@@ -72,7 +72,7 @@ pub(super) async fn run(
     // From here on the follower may be open, also if no answer comes.
     pair.follower().open().await?;
     let pause = began.elapsed();
-    if !terms.has_way_back && !pair.we_lead {
+    if !terms.has_failback && !pair.we_lead {
         guard::remove(pair.ours)
             .await
             .unwrap_or_else(|error| tracing::warn!(%error, "failed to remove the guard, which is tried again"));
@@ -125,15 +125,13 @@ async fn pass_on(
     let (from, to) = (pair.leader(), pair.follower());
     from.close().await?;
     end_clients(pair).await?;
-    let mut has_carried = !terms.choice.is_nothing;
-    let carried = carry::copy(&prepared.links, &terms.choice, Occasion::Pause);
+    let mut has_synced = !terms.choice.is_nothing;
+    let synced = final_sync::copy(&prepared.links, &terms.choice, Occasion::Pause);
     if let Some(overruled) = &terms.overruled {
-        let (arrived, copied, carried) = tokio::join!(catch_up(pair), copy_sequences(pair, &prepared), carried);
-        has_carried &= carried.is_ok();
-        let errors = [arrived, copied, carried.map(drop)]
-            .into_iter()
-            .filter_map(Result::err)
-            .map(|error| describe_chain(&error));
+        let (arrived, copied, synced) = tokio::join!(catch_up(pair), copy_sequences(pair, &prepared), synced);
+        has_synced &= synced.is_ok();
+        let errors =
+            [arrived, copied, synced.map(drop)].into_iter().filter_map(Result::err).map(|error| describe_chain(&error));
         let missing = Vec::from_iter(overruled.iter().cloned().chain(errors)).join("; ");
         let missing = if missing.is_empty() { "nothing is known to be missing".to_owned() } else { missing };
         (journal.forced, journal.lost) = (Some(Forced { order: terms.order, missing }), Some(FORCED.to_owned()));
@@ -144,7 +142,7 @@ async fn pass_on(
             }
             copy_sequences(pair, &prepared).await
         };
-        tokio::try_join!(catch_up(pair), described, carried)?;
+        tokio::try_join!(catch_up(pair), described, synced)?;
         proof::confirm(pair, terms.standing, &prepared.links, &terms.proofs).await?;
     }
     drop(prepared);
@@ -154,7 +152,7 @@ async fn pass_on(
     for (_, session) in &to.databases {
         // An earlier attempt may have left a slot.
         drop_slot(session, Duration::ZERO).await?;
-        if terms.has_way_back {
+        if terms.has_failback {
             slots.push(make_slot(session).await?);
         } else if terms.overruled.is_some() {
             drop_subscription(session).await?;
@@ -162,10 +160,13 @@ async fn pass_on(
     }
     to.resume().await?;
     let (choice, marks) = (terms.choice.clone(), count_marks(pair.ours).await?);
-    let carried =
-        Carried { left_out_rows: choice.left_out_rows, left_out_large_objects: choice.left_out_large_objects, marks };
-    (journal.attempt, journal.carried) =
-        (Some(Attempt::Opening(terms.order)), Some(carried).filter(|_| has_carried && !pair.we_lead));
+    let synced = FinalSyncRecord {
+        left_out_rows: choice.left_out_rows,
+        left_out_large_objects: choice.left_out_large_objects,
+        marks,
+    };
+    (journal.attempt, journal.synced) =
+        (Some(Attempt::Opening(terms.order)), Some(synced).filter(|_| has_synced && !pair.we_lead));
     journal.write(pair.ours).await?;
     Ok(slots)
 }

@@ -3,7 +3,7 @@
 use std::{fs, process::Command, time::Duration};
 
 use pgherd_core::{
-    agent_api::{OutsideReplicaReport, ReplicaLogin, WayBack},
+    agent_api::{FailbackNeeds, OutsideReplicaReport, ReplicaLogin},
     cluster::quorum::NO_VOTER,
     postgres::shutdown::Shutdown,
 };
@@ -20,7 +20,7 @@ use crate::{
 
 const STREAMS: &str = "EXISTS (SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming')";
 
-async fn follow_with_way_back() -> (Debian, Site, Instance) {
+async fn follow_with_failback() -> (Debian, Site, Instance) {
     let old = Debian::start();
     let mut site = old.standby(1).await;
     site.cluster.config.outside_replica = Some(ReplicaLogin { role: "mover".to_owned(), address: None });
@@ -41,7 +41,7 @@ fn follow(old: &Debian, primary: &Instance, settings: &str) {
 }
 
 pub(super) async fn move_in_and_follow() -> (Debian, Site, Instance) {
-    let (old, mut site, one) = follow_with_way_back().await;
+    let (old, mut site, one) = follow_with_failback().await;
     site.take_over(&[&one], old.stop()).await;
     follow(&old, &one, "max_wal_senders = 20");
     one.psql("postgres", INSERT).await;
@@ -75,22 +75,22 @@ async fn stop_with_lag(old: &Debian, primary: Instance, lag: Option<Duration>) -
     format!("pg_last_wal_replay_lsn() - '{}' BETWEEN 1 AND 200", read_stop().unwrap().checkpoint)
 }
 
-async fn wait_way_back(instance: &Instance, expected: &WayBack) {
-    let found = |status: &_| follower(status).readiness.and_then(|found| found.way_back);
+async fn wait_failback(instance: &Instance, expected: &FailbackNeeds) {
+    let found = |status: &_| follower(status).readiness.and_then(|found| found.failback);
     wait_for(instance, &format!("{expected:?}"), |status| found(status).as_ref() == Some(expected)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_source_that_has_raised_the_named_settings_replays_after_the_promotion() {
-    let (old, mut site, one) = follow_with_way_back().await;
+    let (old, mut site, one) = follow_with_failback().await;
     site.cluster.config.parameters.insert("max_locks_per_transaction".to_owned(), "300".to_owned());
     site.cluster.config.outside_replica = Some(ReplicaLogin { role: "nobody".to_owned(), address: None });
     site.deliver(&[&one]);
     let low = [("max_locks_per_transaction", 300), ("max_wal_senders", 20)];
     let present = |name| old.sql(&format!("SHOW {name}")).parse().unwrap();
     let low_settings = low.map(|(name, needed)| (name.to_owned(), (present(name), needed))).into();
-    wait_way_back(&one, &WayBack { low_settings, unfit_role: Some("nobody".to_owned()) }).await;
+    wait_failback(&one, &FailbackNeeds { low_settings, unfit_role: Some("nobody".to_owned()) }).await;
 
     for (name, needed) in low {
         old.set(name, &needed.to_string());
@@ -98,7 +98,7 @@ async fn a_source_that_has_raised_the_named_settings_replays_after_the_promotion
     old.control("restart");
     site.cluster.config.outside_replica = Some(ReplicaLogin { role: "mover".to_owned(), address: None });
     site.deliver(&[&one]);
-    wait_way_back(&one, &WayBack::default()).await;
+    wait_failback(&one, &FailbackNeeds::default()).await;
     old.wait_level(&one).await;
     site.take_over(&[&one], old.stop()).await;
     wait_for(&one, "absent", |status| status.health.outside_replica == Some(OutsideReplicaReport::Absent)).await;
@@ -116,7 +116,7 @@ async fn a_source_that_has_raised_the_named_settings_replays_after_the_promotion
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn a_source_with_too_few_senders_streams_and_is_reported_as_stalled() {
-    let (old, mut site, one) = follow_with_way_back().await;
+    let (old, mut site, one) = follow_with_failback().await;
     site.take_over(&[&one], old.stop()).await;
     follow(&old, &one, "");
     one.psql("postgres", INSERT).await;

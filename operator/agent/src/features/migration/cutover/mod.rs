@@ -1,10 +1,10 @@
-//! Moves the writes to the follower, once nothing stands against that.
+//! The cutover: makes the follower take the writes, once nothing stands against that.
 
+pub(super) mod failback;
 pub(super) mod force;
 mod pause;
 mod preparation;
 pub(super) mod rehearsal;
-pub(super) mod way_back;
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tokio_postgres::error::SqlState;
 use self::pause::{Ending, Terms};
 use super::{
     MigrationError, TIMEOUT,
-    carry::Choice,
+    final_sync::Choice,
     proof::{Standing, name_table},
     report::Situation,
     servers::{
@@ -39,8 +39,8 @@ use crate::{
 const LAST_START: &str =
     "SELECT extract(epoch FROM backend_start)::text FROM pg_stat_activity WHERE backend_type = 'checkpointer'";
 
-/// Returns a report if it has closed the leader. Otherwise the `situation` gets what the move waits for.
-pub(super) async fn move_writes(
+/// Returns a report if it has closed the leader. Otherwise the `situation` gets what the cutover waits for.
+pub(super) async fn cut_over(
     pair: Pair<'_>,
     situation: &mut Situation,
     journal: &mut Journal,
@@ -102,13 +102,13 @@ async fn try_move(
     let has_ended = rehearse(pair, choice.clone(), true, situation, &mut memory.rehearsal).await?;
     let doubts = situation.list_doubts();
     if !has_ended || !is_forced && !doubts.is_empty() {
-        // What a forced move overrules is no reason to call for the user.
+        // What a forced cutover overrules is no reason to call for the user.
         situation.is_forced = is_forced;
         return Ok(None);
     }
     let terms = Terms {
         order,
-        has_way_back: !is_forced && (pair.we_lead || way_back::is_wanted(pair.plan)),
+        has_failback: !is_forced && (pair.we_lead || failback::is_wanted(pair.plan)),
         schemas,
         standing: &situation.standing,
         proofs: memory.proof.proofs.clone(),
@@ -146,29 +146,29 @@ fn conclude(
             return MigrationReport { is_failing: true, outlook, ..MigrationReport::brief(pair.phase(), error) };
         }
     };
-    // While the source followed, nothing has voided the proofs for its clients' writes. So only the way back inherits them.
+    // While the source followed, nothing has voided the proofs for its clients' writes. So only the failback inherits them.
     let inheritance =
-        (terms.has_way_back && !pair.we_lead).then(|| Inheritance { slots, ground: terms.standing.ground.clone() });
+        (terms.has_failback && !pair.we_lead).then(|| Inheritance { slots, ground: terms.standing.ground.clone() });
     *memory =
         MigrationMemory { proof: ProofMemory { inheritance, ..ProofMemory::default() }, ..MigrationMemory::default() };
     let missing = journal.forced.as_ref().filter(|_| terms.overruled.is_some()).map(|forced| forced.missing.clone());
     let message = match &missing {
         Some(missing) => force::describe_missing(missing),
-        None if terms.has_way_back => "the other server is to follow next".to_owned(),
+        None if terms.has_failback => "the other server is to follow next".to_owned(),
         None => "the source is closed".to_owned(),
     };
     let pause_milliseconds = Some(u32::try_from(pause.as_millis()).unwrap_or(u32::MAX));
     MigrationReport { pause_milliseconds, missing, ..MigrationReport::brief(pair.turned().phase(), Some(message)) }
 }
 
-/// What the next move leaves behind.
+/// What the next cutover leaves behind.
 pub(super) async fn choose(pair: Pair<'_>, journal: &Journal) -> Result<Choice, SqlError> {
     let choice = Choice::of(pair.plan.options());
     if !pair.we_lead {
         return Ok(choice);
     }
     let marks = count_marks(pair.ours).await?;
-    Ok(choice.within(journal.carried.as_ref().filter(|carried| carried.marks == marks)))
+    Ok(choice.within(journal.synced.as_ref().filter(|synced| synced.marks == marks)))
 }
 
 /// Adds what the rehearsal has shown to the situation. False while it has no result.
