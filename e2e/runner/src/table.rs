@@ -132,7 +132,7 @@ fn with_servers() -> Vec<Part> {
             .together(2).with("pgbouncer.sh"),
         hard_databases("hard-17", "agent-postgres.sh 17"),
         hard_databases("hard-19", "agent-postgres.sh 19"),
-        slow_tests("large-archive", 10, ("--lib", Included), "kind(lib) & test(/^survey::tests::on_request_/)"),
+        slow_tests("large-archive", 10, ("--lib", Included), "kind(lib) & test(/^inventory_cache::tests::on_request_/)"),
         slow_tests("large-backups", 20, ALL_OF_BACKUPS, "binary(=streams) & test(/^(measure|memory)::on_request_/)")
             .together(1).options("--profile slow --success-output immediate"),
         other_store("versitygw", 15, "store.sh versitygw"),

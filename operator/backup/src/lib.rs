@@ -4,7 +4,7 @@
 //! |---|---|
 //! | how is a backup made, and what proves that it is whole? | [`create`], and in it `prove.rs` |
 //! | how does it come back? | [`restore`]; whether the archive has the WAL for it: [`recovery_plan`] |
-//! | what does the status call restorable? | [`judge`], which asks [`recovery_plan`]; [`survey`] keeps that cheap |
+//! | what does the status call restorable? | [`judge`], which asks [`recovery_plan`]; [`inventory_cache`] keeps that cheap |
 //! | where does each kind of object lie, and who may delete it? | [`layout`] |
 //! | what is in the store? | [`catalog`]; the form of each object: [`format`](mod@format) |
 //! | how does WAL get there, and whose is it? | [`wal`] |
@@ -29,6 +29,7 @@ pub mod create;
 pub mod dumps;
 pub mod format;
 pub mod headers;
+pub mod inventory_cache;
 pub mod judge;
 pub mod layout;
 pub mod local;
@@ -44,5 +45,4 @@ pub mod replication;
 pub mod restore;
 pub mod rewind;
 pub mod store;
-pub mod survey;
 pub mod wal;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use pgherd::commands::prune::prune;
 use pgherd_backup::{
     catalog::read_record,
-    survey::{Archiver, Survey},
+    inventory_cache::{Archiver, InventoryCache},
     wal::segment_name,
 };
 use pgherd_controllers::job_api::prune::{
@@ -113,7 +113,7 @@ async fn a_manual_backup_that_keeps_all_wal_holds_the_archive_until_its_user_rel
     assert!(is_archived(&desk, &segment_name(TimelineId(1), record.start_lsn, SEGMENT)).await, "its own WAL stays");
 
     let archiver = Archiver { history: &TimelineHistory::root(TimelineId(1)), archived, segment_bytes: SEGMENT };
-    let window = Survey::default().judge(&desk.store, &desk.location, archiver).await.unwrap().window.unwrap();
+    let window = InventoryCache::default().judge(&desk.store, &desk.location, archiver).await.unwrap().window.unwrap();
     assert_eq!((window.backups, window.gap_count), (1, 0), "the status reports no gap");
     // PostgreSQL's user runs the program as restore_command, and may not get to where it was built.
     let program = desk.dir.path().join("pgherd");

@@ -8,8 +8,8 @@ use std::sync::{
 use bytes::Bytes;
 use futures::{StreamExt, stream};
 use pgherd_backup::{
+    inventory_cache::{Archiver, InventoryCache},
     store::ObjectStore,
-    survey::{Archiver, Survey},
     wal::segment_name,
 };
 use pgherd_core::{
@@ -45,11 +45,11 @@ async fn later_looks_list_only_parts_and_notice_new_and_lost_wal(brand: Brand) {
     // The rule sees every request, and applies to none.
     proxy.inject(Fault::Slow, 1, 1, move |_| counter.fetch_add(1, Ordering::Relaxed) == usize::MAX);
     let config = StoreConfig { endpoint: proxy.endpoint.clone(), ..minio.config.clone() };
-    let (counted, mut survey) = (ObjectStore::connect(&config).await.unwrap(), Survey::default());
+    let (counted, mut cache) = (ObjectStore::connect(&config).await.unwrap(), InventoryCache::default());
     let history = TimelineHistory::root(TimelineId(1));
     let mut look = async |end: u64| {
         let archiver = Archiver { history: &history, archived: Lsn(end * SEGMENT), segment_bytes: SEGMENT };
-        let judgement = survey.judge(&counted, &outcome.location, archiver).await.unwrap();
+        let judgement = cache.judge(&counted, &outcome.location, archiver).await.unwrap();
         let requests = requests.swap(0, Ordering::Relaxed);
         // Azurite ignores the key at which a listing is to begin, so it needs more pages.
         assert!(requests < 17 || brand == Brand::Azurite, "{requests} requests");

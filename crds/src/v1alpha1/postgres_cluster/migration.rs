@@ -178,7 +178,7 @@ pub struct MigrationStatus {
     /// How far the copy and the comparison are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tables: Option<MigrationTables>,
-    /// By how many whole seconds the data that logical replication does not carry would lengthen the pause, as last rehearsed.
+    /// By how many whole seconds the data that logical replication does not carry would lengthen the pause, as the last dry run has measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra_pause_seconds: Option<u32>,
     /// Whether the writes can go back to the source after they have moved here.

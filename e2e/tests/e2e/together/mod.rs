@@ -59,7 +59,7 @@ mod tenants;
 mod tracking;
 mod typos;
 mod upgrade;
-mod upgrade_rehearsal;
+mod upgrade_dry_run;
 mod upkeep;
 mod verification;
 mod version_19;

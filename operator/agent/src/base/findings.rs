@@ -1,4 +1,4 @@
-//! What a survey of another server has found. Pure.
+//! What a preflight of another server has found. Pure.
 
 /// So many of a kind are named.
 const NAMED: usize = 30;

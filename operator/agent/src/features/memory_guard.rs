@@ -72,7 +72,7 @@ pub fn start(agent: Arc<Agent>) {
 
 /// The container's processes at one moment.
 #[derive(Clone)]
-struct Survey {
+struct ProcessInventory {
     group: LimitedGroup,
     processes: Processes,
     memory: Memory,
@@ -81,32 +81,33 @@ struct Survey {
 /// The fast thread's channels to the two others, which end when it drops them.
 struct Helpers {
     requests: Sender<()>,
-    surveys: Receiver<Survey>,
+    inventories: Receiver<ProcessInventory>,
     reports: Sender<(Client, Memory)>,
 }
 
 /// Returns when there is nothing to guard.
 fn guard(agent: &Agent) -> io::Result<()> {
-    let Some(first) = survey(agent)? else { return Ok(()) };
-    let ((requests, requested), (found, surveys), (reports, ended)) =
+    let Some(first) = take_inventory(agent)? else { return Ok(()) };
+    let ((requests, requested), (found, inventories), (reports, ended)) =
         (mpsc::channel(), mpsc::channel(), mpsc::channel());
-    let helpers = Helpers { requests, surveys, reports };
+    let helpers = Helpers { requests, inventories, reports };
     thread::scope(|scope| {
         thread::Builder::new().spawn_scoped(scope, move || keep_reporting(agent, &ended))?;
-        let surveyor = thread::Builder::new().spawn_scoped(scope, move || keep_surveying(agent, &requested, &found))?;
+        let inventory_thread =
+            thread::Builder::new().spawn_scoped(scope, move || keep_taking_inventories(agent, &requested, &found))?;
         let mut brakes = Brakes::start(scope)?;
         let watched = watch::watch(first, &helpers, &mut brakes).and(brakes.finish());
         drop(helpers);
-        surveyor.join().unwrap_or_else(|panic| resume_unwind(panic)).and(watched)
+        inventory_thread.join().unwrap_or_else(|panic| resume_unwind(panic)).and(watched)
     })
 }
 
 /// None if there is nothing to guard.
-fn survey(agent: &Agent) -> io::Result<Option<Survey>> {
+fn take_inventory(agent: &Agent) -> io::Result<Option<ProcessInventory>> {
     let group = if agent.config().is_memory_unguarded { None } else { LimitedGroup::observe() };
     let Some(group) = group else { return Ok(None) };
     let processes = observe_processes(&agent.layout.pgdata)?;
-    Ok(Some(Survey { memory: measure(&group, &processes)?, group, processes }))
+    Ok(Some(ProcessInventory { memory: measure(&group, &processes)?, group, processes }))
 }
 
 fn measure(group: &LimitedGroup, processes: &Processes) -> io::Result<Memory> {
@@ -121,8 +122,12 @@ fn send(pid: i32, signal: Option<Signal>) -> io::Result<bool> {
     }
 }
 
-fn keep_surveying(agent: &Agent, requests: &Receiver<()>, surveys: &Sender<Survey>) -> io::Result<()> {
-    while requests.recv().is_ok() && survey(agent)?.is_some_and(|found| surveys.send(found).is_ok()) {}
+fn keep_taking_inventories(
+    agent: &Agent,
+    requests: &Receiver<()>,
+    inventories: &Sender<ProcessInventory>,
+) -> io::Result<()> {
+    while requests.recv().is_ok() && take_inventory(agent)?.is_some_and(|found| inventories.send(found).is_ok()) {}
     Ok(())
 }
 

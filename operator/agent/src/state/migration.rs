@@ -10,7 +10,7 @@ use std::{
 use tokio::time::{Instant, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
-use self::proofs::{Ground, Proofs, TableName};
+use self::proofs::{Baseline, Proofs, TableName};
 use crate::base::findings::Findings;
 
 /// Work on small databases is done within this time, and then needs no second call.
@@ -27,9 +27,9 @@ pub struct MigrationMemory {
     /// Whether the source could connect to this cluster.
     pub(crate) failback: Option<Remembered<Verdict>>,
     /// The findings that take long to make.
-    pub(crate) survey: Option<Remembered<Findings>>,
+    pub(crate) preflight: Option<Remembered<Findings>>,
     pub(crate) proof: ProofMemory,
-    pub(crate) rehearsal: RehearsalMemory,
+    pub(crate) dry_run: DryRunMemory,
 }
 
 /// How far the comparison of the tables is.
@@ -38,7 +38,7 @@ pub(crate) struct ProofMemory {
     /// The streams for which the proofs hold.
     pub(crate) streams: String,
     pub(crate) proofs: Proofs,
-    pub(crate) ground: Option<Remembered<Ground>>,
+    pub(crate) baseline: Option<Remembered<Baseline>>,
     pub(crate) job: Option<Job<()>>,
     pub(crate) rests_until: Option<Instant>,
     /// The tables that were copied again, and have not been equal since, each with its definition on the source at that time.
@@ -52,20 +52,20 @@ pub(crate) struct ProofMemory {
 pub(crate) struct Inheritance {
     /// The position of each database's new slot.
     pub(crate) slots: Vec<String>,
-    pub(crate) ground: Ground,
+    pub(crate) baseline: Baseline,
 }
 
 #[derive(Default)]
-pub(crate) struct RehearsalMemory {
+pub(crate) struct DryRunMemory {
     /// The other fields hold only while the user asks for the same.
     pub(crate) question: String,
-    pub(crate) job: Option<Job<Rehearsal>>,
-    pub(crate) last: Option<Remembered<Rehearsal>>,
+    pub(crate) job: Option<Job<CutoverDryRun>>,
+    pub(crate) last: Option<Remembered<CutoverDryRun>>,
 }
 
 /// What copying the data that is not replicated has shown.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rehearsal {
+pub(crate) struct CutoverDryRun {
     pub(crate) blockers: Vec<String>,
     pub(crate) pause: Duration,
     /// How long each part has taken, with its name for people.

@@ -1,7 +1,7 @@
 //! Major upgrades with the real pg_upgrade, which also takes data to the version that it has. Two images meet in the tests on Kubernetes.
 
+mod dry_run;
 mod losses;
-mod rehearsal;
 
 use std::{fs, os::unix::fs::symlink, time::Duration};
 

@@ -8,8 +8,8 @@ use super::{
     in_source, in_target,
 };
 use crate::{
+    inventory_cache::list_histories,
     recovery_plan::Inventory,
-    survey::list_histories,
     wal::{
         WalListing,
         position::{Position, find_position},

@@ -12,8 +12,8 @@ use pgherd_core::{
 
 use super::{MirrorOptions, Side};
 use crate::{
+    inventory_cache::{Archiver, InventoryCache},
     recovery_plan::{Holdings, ProofError, Reach, observe_last_time},
-    survey::{Archiver, Survey},
     wal::WalError,
 };
 
@@ -50,9 +50,10 @@ pub(super) async fn observe_window(
     let (gaps, end, segment_bytes) =
         (reach.gap_count, (history.timeline_at(reach.end), reach.end), newest.wal_segment_bytes);
     let ends = usable.iter().filter(|(backup, reach)| reach.end > backup.stop_lsn).map(|(_, reach)| reach.end);
-    // The survey also knows which objects a lifecycle rule has moved to an archive class.
+    // The inventory also knows which objects a lifecycle rule has moved to an archive class.
     let archiver = Archiver { history: &history, archived: ends.max().unwrap_or_default(), segment_bytes };
-    let judgement = Survey::judge_listed(mirror.store, mirror.location, archiver, wal, options.damaged.clone()).await?;
+    let judgement =
+        InventoryCache::judge_listed(mirror.store, mirror.location, archiver, wal, options.damaged.clone()).await?;
     // Without a window, a backup whose WAL has not been archived yet still leads to its own end.
     let wanted = if judgement.window.is_some() { BackupVerdict::Recovers } else { BackupVerdict::WalPending };
     let counts =

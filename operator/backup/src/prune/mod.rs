@@ -19,7 +19,8 @@ use pgherd_core::{
     backup::{
         record::{BackupRecord, ClusterLocation},
         retention::{
-            BackupFact, Foresight, RetentionPlan, RetentionPolicy, WalPlan, foresee_retention, plan_retention, plan_wal,
+            BackupFact, RetentionForecast, RetentionPlan, RetentionPolicy, WalPlan, forecast_retention, plan_retention,
+            plan_wal,
         },
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
@@ -106,8 +107,8 @@ pub struct PruneOutcome {
 impl PrunePlan {
     /// What goes next by this policy.
     #[must_use]
-    pub fn foresee(&self, policy: &RetentionPolicy, now: Timestamp) -> Foresight {
-        foresee_retention(&self.facts, policy, now)
+    pub fn forecast(&self, policy: &RetentionPolicy, now: Timestamp) -> RetentionForecast {
+        forecast_retention(&self.facts, policy, now)
     }
 }
 

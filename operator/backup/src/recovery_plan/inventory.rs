@@ -91,7 +91,8 @@ impl Inventory {
         self.objects.iter().filter_map(|path| path.split_once('/')).any(|(id, _)| !ids.contains(id))
     }
 
-    /// Takes these segments, by their numbers. A [`Survey`](crate::survey::Survey) keeps an inventory up to date in this way.
+    /// Takes these segments, by their numbers. An [`InventoryCache`](crate::inventory_cache::InventoryCache) keeps an
+    /// inventory up to date in this way.
     pub(crate) fn replace_segments(&mut self, segments: impl Iterator<Item = (TimelineId, u64)>) {
         self.segments = Segments::default();
         segments.for_each(|(timeline, number)| self.segments.add(timeline, number));

@@ -10,7 +10,7 @@ use pgherd_core::{
 };
 
 use super::{WalError, WalName, find_origin, history::parse_history, read};
-use crate::{layout::ObjectKind, store::ObjectStore, survey::list_histories};
+use crate::{inventory_cache::list_histories, layout::ObjectKind, store::ObjectStore};
 
 /// The end of the highest timeline of this origin. None if the archive has nothing of it.
 ///

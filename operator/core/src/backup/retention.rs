@@ -269,7 +269,7 @@ fn why_kept(
 
 /// What goes next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Foresight {
+pub struct RetentionForecast {
     /// The backups that go first once another one was made, oldest first.
     pub ids: Vec<String>,
     /// When; `None`: as soon as that one is restorable.
@@ -280,7 +280,7 @@ pub struct Foresight {
 
 /// Looks ahead: a dry run with one more backup, made now, and one without.
 #[must_use]
-pub fn foresee_retention(backups: &[BackupFact], policy: &RetentionPolicy, now: Timestamp) -> Foresight {
+pub fn forecast_retention(backups: &[BackupFact], policy: &RetentionPolicy, now: Timestamp) -> RetentionForecast {
     let next = BackupFact {
         id: "~".to_owned(),
         stopped_at: now,
@@ -296,13 +296,13 @@ pub fn foresee_retention(backups: &[BackupFact], policy: &RetentionPolicy, now: 
         doomed: false,
     };
     let with_next: Vec<BackupFact> = backups.iter().cloned().chain([next]).collect();
-    let mut foresight = Foresight::default();
+    let mut forecast = RetentionForecast::default();
     if let Some((at, ids)) = find_first_deletion(&with_next, policy, now) {
-        foresight.ids = ids;
-        foresight.at = (at > now).then_some(at);
+        forecast.ids = ids;
+        forecast.at = (at > now).then_some(at);
     }
-    foresight.expires_at = find_first_deletion(backups, policy, now).map(|(at, _)| at);
-    foresight
+    forecast.expires_at = find_first_deletion(backups, policy, now).map(|(at, _)| at);
+    forecast
 }
 
 /// The first time from `now` on at which something goes, with what goes.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
     backup::retention::{
-        BackupFact, RetentionPlan, RetentionPolicy, foresee_retention, plan_retention, plan_wal, wal_is_needed,
+        BackupFact, RetentionPlan, RetentionPolicy, forecast_retention, plan_retention, plan_wal, wal_is_needed,
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
@@ -232,16 +232,16 @@ proptest! {
     }
 
     #[test]
-    fn nothing_goes_before_the_time_that_was_foreseen(backups in backups(), policy in policy()) {
+    fn nothing_goes_before_the_time_of_the_forecast(backups in backups(), policy in policy()) {
         let remaining: Vec<BackupFact> = {
             let plan = plan_retention(&backups, &policy, now());
             backups.iter().filter(|b| kept(&plan).contains(b.id.as_str())).cloned().collect()
         };
-        let foreseen = foresee_retention(&remaining, &policy, now());
+        let forecast = forecast_retention(&remaining, &policy, now());
         for hours in 0..2_300 {
             let time = now() + SignedDuration::from_hours(hours);
             let goes = !plan_retention(&remaining, &policy, time).delete.is_empty();
-            if foreseen.expires_at.is_none_or(|at| time < at) {
+            if forecast.expires_at.is_none_or(|at| time < at) {
                 prop_assert!(!goes, "{} hours from now", hours);
             } else {
                 prop_assert!(goes, "{} hours from now", hours);
@@ -352,7 +352,7 @@ fn a_backup_dated_a_year_ahead_is_neither_the_newest_nor_kept_for_a_year() {
 }
 
 #[test]
-fn what_goes_next_is_foreseen_by_count_and_by_time() {
+fn what_goes_next_is_forecast_by_count_and_by_time() {
     let fact = |id: &str, hours_ago: i64| BackupFact {
         id: id.into(),
         stopped_at: now() - SignedDuration::from_hours(hours_ago),
@@ -369,12 +369,12 @@ fn what_goes_next_is_foreseen_by_count_and_by_time() {
     };
     let backups = [fact("a", 50), fact("b", 20), fact("c", 10)];
     let count = RetentionPolicy { keep_last: Some(3), keep_for: None };
-    let foreseen = foresee_retention(&backups, &count, now());
-    assert_eq!((foreseen.ids, foreseen.at, foreseen.expires_at), (vec!["a".to_owned()], None, None));
+    let forecast = forecast_retention(&backups, &count, now());
+    assert_eq!((forecast.ids, forecast.at, forecast.expires_at), (vec!["a".to_owned()], None, None));
     let window = RetentionPolicy { keep_last: None, keep_for: Some(SignedDuration::from_hours(24)) };
-    let foreseen = foresee_retention(&backups, &window, now());
+    let forecast = forecast_retention(&backups, &window, now());
     let at = Some(now() + SignedDuration::from_hours(4));
-    assert_eq!((foreseen.ids, foreseen.at, foreseen.expires_at), (vec!["a".to_owned()], at, at));
+    assert_eq!((forecast.ids, forecast.at, forecast.expires_at), (vec!["a".to_owned()], at, at));
 }
 
 #[test]

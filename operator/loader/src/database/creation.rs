@@ -2,7 +2,7 @@
 
 use pgherd_core::postgres::{dump_contents::DumpError, quote::quote_identifier};
 
-use super::{load::Load, roles::stand_in_for_missing, sessions::Session, tables::Survey};
+use super::{load::Load, roles::stand_in_for_missing, sessions::Session, tables::DatabaseInventory};
 use crate::{
     LoadError,
     schema::{Encoding, Object, Stage, tokens::replace_tokens},
@@ -12,7 +12,7 @@ use crate::{
 pub(super) async fn create_database(
     load: &Load<'_>,
     objects: &[Object],
-    survey: &Survey,
+    inventory: &DatabaseInventory,
     encoding: &Encoding,
 ) -> Result<Vec<String>, LoadError> {
     let own: Vec<&Object> = objects.iter().filter(|object| object.stage == Stage::Database).collect();
@@ -24,11 +24,11 @@ pub(super) async fn create_database(
     admin.execute(&format!("{} CONNECTION LIMIT 0", creation.trim_end().trim_end_matches(';'))).await?;
 
     let inside = load.open_writer().await?;
-    let missing = stand_in_for_missing(load, &inside, &survey.roles).await?;
+    let missing = stand_in_for_missing(load, &inside, &inventory.roles).await?;
     let mut statements = vec![format!("ALTER DATABASE {name} OWNER TO {};", quote_identifier(&database.owner))];
     statements.extend(properties.iter().map(|property| rename(&property.definition)));
     statements.push(format!("ALTER DATABASE {name} CONNECTION LIMIT 0 IS_TEMPLATE false;"));
     // A dump takes this schema for granted.
-    statements.extend((!survey.has_public).then(|| "DROP SCHEMA public;".to_owned()));
+    statements.extend((!inventory.has_public).then(|| "DROP SCHEMA public;".to_owned()));
     inside.execute(&encoding.render_statements(&statements.join("\n"))).await.map(|()| missing)
 }

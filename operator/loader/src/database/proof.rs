@@ -10,7 +10,7 @@ use super::{
     rows::{self, Digests},
     sequences,
     sessions::Session,
-    tables::{Survey, Table},
+    tables::{DatabaseInventory, Table},
 };
 use crate::{
     LoadError,
@@ -34,11 +34,11 @@ pub(super) struct Evidence<'a> {
 /// Reads all that the new database has stored again.
 pub(super) async fn compare_rows(
     load: &Load<'_>,
-    survey: &Survey,
+    inventory: &DatabaseInventory,
     evidence: &Evidence<'_>,
 ) -> Result<Vec<String>, LoadError> {
-    load.begin_step("comparing the rows", survey.tables.iter().map(|table| table.bytes).sum());
-    let stored = rows::read_all(load, &survey.tables).await?;
+    load.begin_step("comparing the rows", inventory.tables.iter().map(|table| table.bytes).sum());
+    let stored = rows::read_all(load, &inventory.tables).await?;
     let compare = |(name, digest): (&String, _)| {
         let found = stored.get(name).copied().unwrap_or_default();
         let rows::Digest { rows, .. } = digest;
@@ -48,9 +48,9 @@ pub(super) async fn compare_rows(
     };
     let mut differences: Vec<String> =
         evidence.digests.iter().map(|(name, digest)| (name, *digest)).filter_map(compare).collect();
-    differences.extend(compare_generated_columns(load, &survey.tables, evidence.digests).await?);
+    differences.extend(compare_generated_columns(load, &inventory.tables, evidence.digests).await?);
     let positions: HashSet<String> =
-        sequences::read_all(load, Side::Loaded, &survey.sequences).await?.into_iter().collect();
+        sequences::read_all(load, Side::Loaded, &inventory.sequences).await?.into_iter().collect();
     let moved = evidence.sequences.iter().filter(|position| !positions.contains(*position));
     differences.extend(
         moved.map(|position| format!("A sequence has another position than in the copy, where it is: {position}")),
@@ -100,13 +100,14 @@ fn render_digest(sandbox: &str, table: &Table) -> String {
 /// `dumped` is what the load was made from. `skipped` names the objects that could not be created.
 pub(super) async fn compare_schemas(
     load: &Load<'_>,
-    survey: &Survey,
+    inventory: &DatabaseInventory,
     (dumped, encoding): (&[Object], &Encoding),
     skipped: BTreeSet<String>,
 ) -> Result<Vec<String>, LoadError> {
     // pg_dump locks all of its tables at once, so a large schema is read in parts. Each part is then read in the same way on both sides.
     let size = usize::try_from(load.shares().locks.clamp(1, MOST_PATTERNS)).unwrap_or(1);
-    let tables: Vec<String> = survey.relations.iter().map(|relation| format!("--table={}", relation.pattern)).collect();
+    let tables: Vec<String> =
+        inventory.relations.iter().map(|relation| format!("--table={}", relation.pattern)).collect();
     let mut differences = compare_properties(load).await?;
     if tables.len() <= size {
         load.begin_step("comparing the schema", 0);

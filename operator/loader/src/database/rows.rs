@@ -15,7 +15,7 @@ use tokio_postgres::{CopyOutStream, error::SqlState};
 use super::{
     load::{Load, Side},
     sessions::Session,
-    tables::{Survey, Table},
+    tables::{DatabaseInventory, Table},
 };
 use crate::LoadError;
 
@@ -135,9 +135,10 @@ pub(super) fn count_rows(tables: &[Table], digests: &Digests) -> Vec<(String, i6
 }
 
 /// Gathers the planner's statistics. Returns a sentence for each table for which that fails.
-pub(super) async fn analyze(load: &Load<'_>, survey: &Survey) -> Result<Vec<String>, LoadError> {
+pub(super) async fn analyze(load: &Load<'_>, inventory: &DatabaseInventory) -> Result<Vec<String>, LoadError> {
     let share = load.shares().locks / load.shares().workers as u64;
-    let due = survey.relations.iter().filter(|relation| relation.analyzed_tables.is_some_and(|tables| tables <= share));
+    let due =
+        inventory.relations.iter().filter(|relation| relation.analyzed_tables.is_some_and(|tables| tables <= share));
     let due: Vec<&str> = due.map(|relation| relation.name.as_str()).collect();
     load.begin_step("gathering statistics", due.len() as u64);
     let size = load.shares().count_batch(0).min(due.len() / 8 + 1);

@@ -12,7 +12,7 @@ const EXTENSIONS: &str = "SELECT coalesce(json_object_agg(extname, extversion), 
 /// The answer of `tables.sql`.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Survey {
+pub(super) struct DatabaseInventory {
     /// Those whose rows are copied, the largest first.
     pub tables: Vec<Table>,
     pub sequences: Vec<String>,
@@ -69,10 +69,10 @@ pub(super) struct Column {
     pub is_generated: bool,
 }
 
-impl Survey {
+impl DatabaseInventory {
     pub(super) async fn observe(copy: &Session) -> Result<Self, LoadError> {
-        let survey = copy.ask_for_names(include_str!("tables.sql")).await?;
-        Ok(Self { extensions: copy.ask_for_names(EXTENSIONS).await?, ..survey })
+        let inventory = copy.ask_for_names(include_str!("tables.sql")).await?;
+        Ok(Self { extensions: copy.ask_for_names(EXTENSIONS).await?, ..inventory })
     }
 
     pub(super) fn count_partitions(&self) -> u64 {

@@ -28,7 +28,7 @@ use self::{
     plan::Plan,
     stage::{Names, Stage, decide_stage},
 };
-use super::{convert, take_over::foresight::Findings};
+use super::{convert, take_over::preflight::Findings};
 use crate::{
     api::CLUSTERS,
     cli::MoveIn,

@@ -2,8 +2,8 @@
 
 mod checks;
 mod control_data;
-pub(super) mod foresight;
 mod losses;
+pub(super) mod preflight;
 mod progress;
 mod proof;
 mod token;
@@ -15,8 +15,8 @@ pub(super) use self::progress::judge_promotion;
 use self::{
     checks::{check_pair, check_standby, describe_reached, find_reached},
     control_data::{follows_server, read_demand},
-    foresight::observe_findings,
     losses::{UNKNOWN_LOSSES, observe_losses},
+    preflight::observe_findings,
     progress::judge_demotion,
     proof::prove_replay,
     token::{Stage, build_note, note_token},
@@ -64,7 +64,7 @@ async fn take_over(session: &Session, call: &TakeOver, standby: &Cluster) -> Res
         }
         (_, None) if call.control_data.is_some() || follows_server(standby) => {
             let demand = read_demand(standby, call.control_data.as_deref())?;
-            foresight::check_control_data(call, standby, &demand)?;
+            preflight::check_control_data(call, standby, &demand)?;
             demand
         }
         (Some(token), _) => Demand::DemotionToken(token.trim().to_owned()),

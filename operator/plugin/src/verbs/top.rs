@@ -5,8 +5,8 @@ mod advice;
 mod chart;
 mod conclusion;
 mod facts;
+mod overview;
 mod screen;
-mod survey;
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +17,7 @@ use futures::future::join_all;
 use pgherd_core::load::history::{LoadAnswerEnd, Record};
 use tokio::time::{sleep, timeout};
 
-use self::survey::{Answer, Period, Survey};
+use self::overview::{Answer, LoadOverview, Period};
 use crate::{
     api::CLUSTERS,
     cli::Top,
@@ -82,14 +82,14 @@ async fn look(session: &Session, call: &Top) -> Result<String> {
     let answers = join_all(pods.iter().map(|pod| ask(Instance { session, pod }, period))).await;
     let answers = Vec::from_iter(pods.into_iter().zip(answers.into_iter().collect::<Result<Vec<_>>>()?));
     let style = session.style();
-    let survey = Survey::new(&cluster, period, answers, &style.now);
-    if survey.instances.is_empty() {
-        return Err(Error::Failed(format!("No instance of {name} has told its load. {}", survey.notes.join(" "))));
+    let overview = LoadOverview::new(&cluster, period, answers, &style.now);
+    if overview.instances.is_empty() {
+        return Err(Error::Failed(format!("No instance of {name} has told its load. {}", overview.notes.join(" "))));
     }
     Ok(match (session.wants_json, call.watch) {
-        (true, true) => survey.to_json(&style).to_string(),
-        (true, false) => format!("{:#}", survey.to_json(&style)),
-        (false, _) => screen::draw(&survey, &style).join("\n"),
+        (true, true) => overview.to_json(&style).to_string(),
+        (true, false) => format!("{:#}", overview.to_json(&style)),
+        (false, _) => screen::draw(&overview, &style).join("\n"),
     })
 }
 

@@ -177,7 +177,7 @@ fn present(plan: &PrunePlan) -> BTreeSet<&str> {
 fn summarize(config: &PruneJobConfig, options: &PruneOptions, after: &PrunePlan, done: PruneOutcome) -> PruneSummary {
     let present = present(after);
     let stays = |id: &String| after.backups.keep.iter().find(|verdict| verdict.id == *id);
-    let foresight = after.foresee(&options.policy, options.now);
+    let forecast = after.forecast(&options.policy, options.now);
     let count = |length: usize| u32::try_from(length).unwrap_or(u32::MAX);
     let (bytes_freed, bytes_hidden) = if done.keeps_versions { (0, done.bytes) } else { (done.bytes, 0) };
     PruneSummary {
@@ -195,9 +195,9 @@ fn summarize(config: &PruneJobConfig, options: &PruneOptions, after: &PrunePlan,
         of_other_schedules: Vec::new(),
         more_gone: false,
         refused: config.doomed.iter().find_map(stays).map(|verdict| verdict.why.clone()),
-        next: foresight.ids,
-        next_at: foresight.at.map(render_time),
-        expires_at: foresight.expires_at.map(render_time),
+        next: forecast.ids,
+        next_at: forecast.at.map(render_time),
+        expires_at: forecast.expires_at.map(render_time),
     }
 }
 

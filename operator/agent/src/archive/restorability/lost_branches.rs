@@ -3,11 +3,11 @@
 
 use jiff::{SignedDuration, Timestamp};
 use pgherd_backup::{
+    inventory_cache::Archiver,
     lost::{dismiss, list_notes, note, search_branch},
     notes::NoteError,
     recovery_plan::Branch,
     store::{ObjectStore, StoreError},
-    survey::Archiver,
     wal::{Rival, WalError, find_archive_end},
 };
 use pgherd_core::{

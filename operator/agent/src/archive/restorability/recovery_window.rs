@@ -113,11 +113,11 @@ async fn look_if_due(agent: &Agent, looks: &mut ArchiveScans, writer: &Writer) {
         return;
     }
     let age = looks.seen.get_or_insert_with(Instant::now).elapsed();
-    let listed = looks.survey.progress().unwrap_or(0);
-    let (fault, mut found) = match timeout(TIMEOUT, Box::pin(writer.look(agent, &mut looks.survey))).await {
+    let listed = looks.inventory_cache.progress().unwrap_or(0);
+    let (fault, mut found) = match timeout(TIMEOUT, Box::pin(writer.look(agent, &mut looks.inventory_cache))).await {
         Ok(Ok(found)) => (None, Ok(found)),
         Ok(Err(refusal)) => (refusal.fault, Err(refusal.text)),
-        Err(_) if looks.survey.progress() > Some(listed) => {
+        Err(_) if looks.inventory_cache.progress() > Some(listed) => {
             looks.answer = Some(Err("the archive is large, and is still being listed".to_owned()));
             return;
         }

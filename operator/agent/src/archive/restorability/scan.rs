@@ -5,9 +5,9 @@ use std::{ops::Range, time::Duration};
 use jiff::Timestamp;
 use pgherd_backup::{
     catalog::find_earlier,
+    inventory_cache::{Archiver, InventoryCache},
     judge::Judgement,
     store::ObjectStore,
-    survey::{Archiver, Survey},
     wal::{self, Rival, WalError},
 };
 use pgherd_core::{
@@ -85,7 +85,11 @@ impl Writer {
         (self.written.bytes_since(self.archived) >= self.segment_bytes).then_some(self.archived)
     }
 
-    pub(in crate::archive) async fn look(&self, agent: &Agent, survey: &mut Survey) -> Result<Found, Refusal> {
+    pub(in crate::archive) async fn look(
+        &self,
+        agent: &Agent,
+        inventory_cache: &mut InventoryCache,
+    ) -> Result<Found, Refusal> {
         let location = &self.location;
         let store = ObjectStore::connect(&location.store).await.map_err(|error| Refusal::of(&error))?;
         let mut found = Found::default();
@@ -100,7 +104,7 @@ impl Writer {
                 proven => proven?,
             }
         }
-        found.judgement = self.judge(&store, survey).await?;
+        found.judgement = self.judge(&store, inventory_cache).await?;
         let rival = Box::pin(find_rival(agent, &store, location)).await?;
         if let Some(rival) = &rival {
             // The archiver of an idle database has not been refused yet.
@@ -110,12 +114,12 @@ impl Writer {
         if let Some(first) = find_mendable(agent, &found.judgement).filter(|_| !found.is_unfinished) {
             let from = Segment::parse(&first, self.segment_bytes).map_or(Lsn::ZERO, Segment::begin);
             bring_again(agent, self.history.clone(), from..self.archived, self.segment_bytes, MENDING).await;
-            found.judgement = self.judge(&store, survey).await?;
+            found.judgement = self.judge(&store, inventory_cache).await?;
         }
         let mut verdicts = found.judgement.verdicts.iter().map(|(_, verdict)| verdict);
         found.summary.newest = verdicts.rfind(|verdict| **verdict != BackupVerdict::OffHistory).cloned();
         found.summary.earlier = self.find_earlier(&store).await;
-        found.summary.lost = self.review_branches(agent, &store, survey, rival).await.unwrap_or_else(|error| {
+        found.summary.lost = self.review_branches(agent, &store, inventory_cache, rival).await.unwrap_or_else(|error| {
             tracing::warn!(error = %describe_chain(&error), "failed to look for commits that the present history lacks");
             found.is_unfinished = true;
             agent.board.status().archive.look.map(|look| look.lost).unwrap_or_default()
@@ -123,8 +127,8 @@ impl Writer {
         Ok(found)
     }
 
-    async fn judge(&self, store: &ObjectStore, survey: &mut Survey) -> Result<Judgement, Refusal> {
-        survey.judge(store, &self.location, self.archiver()).await.map_err(|error| Refusal::of(&error))
+    async fn judge(&self, store: &ObjectStore, inventory_cache: &mut InventoryCache) -> Result<Judgement, Refusal> {
+        inventory_cache.judge(store, &self.location, self.archiver()).await.map_err(|error| Refusal::of(&error))
     }
 
     fn archiver(&self) -> Archiver<'_> {
@@ -135,10 +139,11 @@ impl Writer {
         &self,
         agent: &Agent,
         store: &ObjectStore,
-        survey: &Survey,
+        inventory_cache: &InventoryCache,
         rival: Option<Rival>,
     ) -> Result<Vec<LostBranch>, ReviewError> {
-        let (register, branches) = (agent.lease.known().unwrap_or_default(), survey.list_branches(self.archiver()));
+        let (register, branches) =
+            (agent.lease.known().unwrap_or_default(), inventory_cache.list_branches(self.archiver()));
         // PostgreSQL writes this file at each start.
         let options = tokio::fs::metadata(agent.layout.pgdata.join("postmaster.opts")).await;
         let started_at = options.and_then(|file| file.modified()).ok().and_then(|time| time.try_into().ok());

@@ -2,8 +2,8 @@
 //! them, and a lifecycle rule deletes them first.
 
 use pgherd_backup::{
+    inventory_cache::list_histories,
     store::ObjectStore,
-    survey::list_histories,
     wal::{self, Destination, Uploader, WalError},
 };
 use pgherd_core::backup::record::ClusterLocation;

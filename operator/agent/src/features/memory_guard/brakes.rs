@@ -16,7 +16,7 @@ use std::{
 
 use pgherd_core::postgres::memory_guard::Pace;
 
-use super::{Survey, measure, paused::Paused};
+use super::{ProcessInventory, measure, paused::Paused};
 use crate::base::os;
 
 /// More brakes would cost more than they help, because so many processors are hardly all late at once.
@@ -26,8 +26,8 @@ const FURTHER_GROWTH: u64 = 2 << 20;
 
 /// What a brake does until the next order.
 struct Order {
-    survey: Survey,
-    /// It stops the sessions above so many used bytes. With None, it rehearses that once, and then rests.
+    inventory: ProcessInventory,
+    /// It stops the sessions above so many used bytes. With None, it makes one dry run of that, and then rests.
     threshold: Option<u64>,
 }
 
@@ -66,14 +66,14 @@ impl<'scope> Brakes<'scope> {
     }
 
     /// Sends an order if the threshold has changed, or if `has_news`. False if a brake has ended.
-    pub(super) fn order(&mut self, survey: &Survey, threshold: Option<u64>, has_news: bool) -> bool {
+    pub(super) fn order(&mut self, inventory: &ProcessInventory, threshold: Option<u64>, has_news: bool) -> bool {
         if threshold == self.threshold && !has_news {
             return true;
         }
-        // At rest, one rehearsal is enough to keep the code of all brakes in memory.
+        // At rest, one dry run is enough to keep the code of all brakes in memory.
         let count = if threshold.or(self.threshold).is_some() { MOST_BRAKES } else { 1 };
         self.threshold = threshold;
-        let order = Arc::new(Order { survey: survey.clone(), threshold });
+        let order = Arc::new(Order { inventory: inventory.clone(), threshold });
         self.threads.iter().take(count).all(|(orders, _)| orders.send(Arc::clone(&order)).is_ok())
     }
 
@@ -93,7 +93,7 @@ fn keep_braking(orders: &Receiver<Arc<Order>>, hand_over: &Sender<Paused>, watch
         for newer in orders.try_iter() {
             (threshold, order) = (newer.threshold, newer);
         }
-        let Survey { group, processes, .. } = &order.survey;
+        let ProcessInventory { group, processes, .. } = &order.inventory;
         let (memory, now) = (measure(group, processes)?, began.elapsed());
         if threshold.is_some_and(|threshold| memory.used > threshold) {
             let mut paused = Paused::new();
@@ -105,7 +105,7 @@ fn keep_braking(orders: &Receiver<Arc<Order>>, hand_over: &Sender<Paused>, watch
             threshold = Some(memory.used + FURTHER_GROWTH);
         } else if (pace.note(memory, now) && memory.is_tight()) || threshold.is_none() {
             // The kernel evicts unused code as fast as the sessions grow.
-            Paused::for_rehearsal().stop(&processes.list_sessions())?;
+            Paused::for_dry_run().stop(&processes.list_sessions())?;
         }
         match orders.recv_timeout(threshold.map_or(Duration::MAX, |_| pace.decide_interval(memory, now))) {
             Ok(newer) => (threshold, order) = (newer.threshold, newer),

@@ -9,7 +9,7 @@ use super::send;
 
 /// The processes of one pause. Both lists are sorted.
 pub(super) struct Paused {
-    /// None only rehearses.
+    /// None in a dry run.
     signals: Option<(Signal, Signal)>,
     stopped: Vec<i32>,
     /// These stay free until the pause ends, because a parallel query still has to clean up when its victim is gone.
@@ -22,7 +22,7 @@ impl Paused {
     }
 
     /// Runs the same code, but sends no signals.
-    pub(super) fn for_rehearsal() -> Self {
+    pub(super) fn for_dry_run() -> Self {
         Self { signals: None, stopped: Vec::new(), released: Vec::new() }
     }
 
@@ -154,13 +154,13 @@ mod tests {
     }
 
     #[test]
-    fn a_released_victim_is_not_stopped_again_and_a_rehearsal_stops_nobody() {
-        let (victim, mut paused, mut rehearsal) = (Session::start(), Paused::new(), Paused::for_rehearsal());
+    fn a_released_victim_is_not_stopped_again_and_a_dry_run_stops_nobody() {
+        let (victim, mut paused, mut dry_run) = (Session::start(), Paused::new(), Paused::for_dry_run());
         paused.stop(&[victim.pid()]).unwrap();
         victim.await_stop();
         paused.release(&[victim.pid()]).unwrap();
         paused.stop(&[victim.pid()]).unwrap();
-        rehearsal.stop(&[victim.pid()]).unwrap();
+        dry_run.stop(&[victim.pid()]).unwrap();
         assert!(!victim.is_stopped());
     }
 }

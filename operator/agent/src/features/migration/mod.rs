@@ -5,7 +5,7 @@
 //! Everything that is needed to go on stands in the two servers: each call looks where they are and brings them one step nearer to what is wanted. The other
 //! server may be any PostgreSQL.
 //!
-//! The phases are `survey`, `copy` with `schema`, `follow`, `proof` with `compare`, `cutover` with `final_sync`, and `end`.
+//! The phases are `preflight`, `copy` with `schema`, `follow`, `proof` with `compare`, `cutover` with `final_sync`, and `end`.
 //! `step` chooses among them.
 
 pub mod compare;
@@ -16,12 +16,12 @@ mod final_sync;
 mod follow;
 mod hosted;
 mod incomplete;
+mod preflight;
 mod proof;
 mod report;
 mod schema;
 mod servers;
 mod step;
-mod survey;
 
 use std::{io, path::Path, sync::Arc, time::Duration};
 

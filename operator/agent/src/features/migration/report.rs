@@ -11,9 +11,9 @@ use super::{
     cutover::{failback, force::describe_missing},
     follow::{failures::count_copied, follower_writes},
     hosted::slots,
+    preflight,
     proof::Standing,
     servers::{journal::Journal, pair::Pair},
-    survey,
 };
 use crate::{
     base::findings::{Findings, Severity},
@@ -68,7 +68,7 @@ impl Situation {
             Vec::from_iter(missing.as_deref().map(describe_missing)),
         ];
         let message = Some(sentences.concat().join("; ")).filter(|text| !text.is_empty());
-        let mut findings = survey::survey(pair, memory).await;
+        let mut findings = preflight::inspect(pair, memory).await;
         let known = findings.list(Severity::Blocker);
         let fresh = self.blockers.list(Severity::Blocker).into_iter().filter(|blocker| !known.contains(blocker));
         findings.extend(Findings::of(Severity::Blocker, fresh));
@@ -89,8 +89,8 @@ impl Situation {
     ) -> Result<MigrationOutlook, SqlError> {
         let (copied, total) = count_copied(pair.follower()).await?;
         // A table that is left out needs no comparison.
-        let open = self.standing.ground.tables.len() - self.standing.compared;
-        let compared = if self.standing.ground.tables.is_empty() { 0 } else { total.saturating_sub(open) };
+        let open = self.standing.baseline.tables.len() - self.standing.compared;
+        let compared = if self.standing.baseline.tables.is_empty() { 0 } else { total.saturating_sub(open) };
         let [total, copied, compared] = [total, copied, compared].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
         let has_failback = match pair.we_lead {
             true => pair.theirs.follows().await?,

@@ -62,8 +62,8 @@ pub(super) async fn take_step(
     if leader == Leader::HereBesideSource || lost.is_some() {
         do_without_stream(pair, lost, &journal, &mut situation).await?;
         *memory = MigrationMemory {
-            survey: memory.survey.take(),
-            rehearsal: std::mem::take(&mut memory.rehearsal),
+            preflight: memory.preflight.take(),
+            dry_run: std::mem::take(&mut memory.dry_run),
             ..MigrationMemory::default()
         };
     } else {
@@ -194,12 +194,12 @@ async fn follow(
         situation.standing = proof::advance(pair, situation.is_ordered, &mut memory.proof).await?;
         situation.blockers = std::mem::take(&mut situation.standing.blockers);
     }
-    let is_connected = situation.standing.ground.streams.is_some();
+    let is_connected = situation.standing.baseline.streams.is_some();
     let proving = situation.standing.progress.take().filter(|_| is_connected || trouble.is_none());
     situation.progress.extend([trouble, unwatched, proving].into_iter().flatten());
     if !pair.we_lead && !situation.is_ordered && situation.progress.is_empty() {
         let choice = cutover::choose(pair, journal).await?;
-        cutover::rehearse(pair, choice, false, situation, &mut memory.rehearsal).await?;
+        cutover::perform_dry_run(pair, choice, false, situation, &mut memory.dry_run).await?;
     }
     Ok(())
 }

@@ -17,8 +17,8 @@ pub enum UpgradeError {
     /// pg_upgrade has refused; this is its message.
     #[error("pg_upgrade refuses the data: {0}")]
     Refused(String),
-    #[error("in a rehearsal with the new version, {0}")]
-    Rehearsal(String),
+    #[error("in a dry run with the new version, {0}")]
+    DryRun(String),
     /// The check had passed, and the primary was stopped.
     #[error("pg_upgrade has failed: {0}")]
     Failed(String),

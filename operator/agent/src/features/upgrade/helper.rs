@@ -26,7 +26,7 @@ use crate::{
 const SOCKET: &str = "next.sock";
 /// The image may have to come first.
 const TIMEOUT: Duration = Duration::from_secs(600);
-/// A rehearsal loads the primary. After a refusal, the next one waits for so many times its duration.
+/// A dry run loads the primary. After a refusal, the next one waits for so many times its duration.
 const REST: u32 = 10;
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
@@ -123,7 +123,7 @@ async fn run_errands(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// `refusal` is that of the last rehearsal, with the time until which it stands.
+/// `refusal` is that of the last dry run, with the time until which it stands.
 async fn run(folder: &Path, errand: Errand, refusal: &mut Option<(String, Instant)>) -> Result<(), String> {
     let binaries = Binaries::observe().map_err(|error| describe_chain(&error))?;
     if let Errand::Check { version, .. } = &errand {
@@ -140,7 +140,7 @@ async fn run(folder: &Path, errand: Errand, refusal: &mut Option<(String, Instan
             }
             let began = Instant::now();
             let checked = upgrade.check(spare_memory).await;
-            if let Err(error @ UpgradeError::Rehearsal(_)) = &checked {
+            if let Err(error @ UpgradeError::DryRun(_)) = &checked {
                 *refusal = Some((error.to_string(), Instant::now() + REST * began.elapsed()));
             }
             checked

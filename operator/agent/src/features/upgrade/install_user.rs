@@ -3,7 +3,7 @@
 
 use std::{path::Path, time::Duration};
 
-use super::{UpgradeError, rehearsal::find_live_socket};
+use super::{UpgradeError, dry_run::find_live_socket};
 use crate::postgres::sql::Session;
 
 const TIMEOUT: Duration = Duration::from_secs(30);

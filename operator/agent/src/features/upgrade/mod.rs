@@ -2,6 +2,7 @@
 //! container of the next image beside the instance: pg_upgrade runs there ([`helper`]), and has the programs of this version run here ([`former`]).
 //! Both containers see the volume and this folder at the same paths.
 
+mod dry_run;
 mod error;
 mod extensions;
 pub mod finish;
@@ -12,7 +13,6 @@ pub(crate) mod notes;
 pub mod old_programs;
 pub mod pg_upgrade;
 mod refusal;
-mod rehearsal;
 pub mod replica_files;
 pub mod server;
 mod size;
@@ -63,7 +63,7 @@ async fn check(agent: Arc<Agent>, question: UpgradeQuestion) -> UpgradeAnswer {
         return UpgradeAnswer::Refused(why.to_owned());
     }
     let folder = meeting_place(&agent.layout);
-    // The user may take days to decide, and each rehearsal loads the primary.
+    // The user may take days to decide, and each dry run loads the primary.
     if Note::Losses.read(&folder).is_some()
         && let answer @ UpgradeAnswer::Loses(_) = check_losses(&agent, &question).await
     {

@@ -7,9 +7,9 @@ use crate::volume::inherited::read_text;
 /// Each note is one file with a sentence. An empty file says nothing.
 #[derive(Clone, Copy)]
 pub(super) enum Note {
-    /// Why the last check has not rehearsed the upgrade.
+    /// Why the last check has made no dry run of the upgrade.
     Skipped,
-    /// Why no further check may rehearse it. It continues the words "not rehearsed, because".
+    /// Why no further check may make one. It continues the words "no dry run, because".
     Stopped,
     /// What the upgrade loses. Only a check that has found no other blocker writes it.
     Losses,

@@ -15,12 +15,12 @@ use pgherd_core::{
 
 use super::{
     UpgradeError,
+    dry_run::{Outcome, perform_dry_run},
     finish::{finish, observe_pending},
     install_user::validate_install_user,
     notes::{Note, read_warnings},
     old_programs,
     refusal::{describe_refusal, read_reports},
-    rehearsal::{Outcome, rehearse},
     replica_files,
     server::PrivateServer,
     size::Size,
@@ -56,7 +56,7 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// Has pg_upgrade look at the data of a server that runs, and rehearses the upgrade. Nothing of it stays.
+    /// Has pg_upgrade look at the data of a server that runs, and makes a dry run of the upgrade. Nothing of it stays.
     ///
     /// # Errors
     /// What is in the way.
@@ -76,37 +76,37 @@ impl Upgrade {
         self.run_pg_upgrade(&["--check".into()], UpgradeError::Refused).await?;
         let skipped = match Note::Stopped.read(&self.folder) {
             Some(why) => Some(why),
-            None => self.rehearse_with_note(spare_memory).await?,
+            None => self.dry_run_with_note(spare_memory).await?,
         };
-        let note = skipped.map(|why| format!("the upgrade was not rehearsed, because {why}"));
+        let note = skipped.map(|why| format!("the upgrade had no dry run, because {why}"));
         self.write_note(Note::Skipped, &note.unwrap_or_default())
     }
 
-    /// Returns why the rehearsal was skipped. One that has given way, or whose container was killed, is not repeated in this pod.
-    async fn rehearse_with_note(&self, spare_memory: Option<u64>) -> Result<Option<String>, UpgradeError> {
-        self.write_note(Note::Stopped, "an earlier rehearsal was interrupted")?;
-        let outcome = self.rehearse_until_sure(spare_memory).await;
+    /// Returns why the dry run was skipped. One that has given way, or whose container was killed, is not repeated in this pod.
+    async fn dry_run_with_note(&self, spare_memory: Option<u64>) -> Result<Option<String>, UpgradeError> {
+        self.write_note(Note::Stopped, "an earlier dry run was interrupted")?;
+        let outcome = self.dry_run_until_sure(spare_memory).await;
         let stopped = if let Ok(Err(Outcome::GaveWay(shortage))) = &outcome { shortage.explain() } else { "" };
         self.write_note(Note::Stopped, stopped)?;
         match outcome? {
             Ok(()) => Ok(None),
             Err(Outcome::GaveWay(shortage)) => Ok(Some(shortage.explain().to_owned())),
             Err(Outcome::Skipped(why)) => Ok(Some(why)),
-            Err(Outcome::Refused { why, .. }) => Err(UpgradeError::Rehearsal(why)),
+            Err(Outcome::Refused { why, .. }) => Err(UpgradeError::DryRun(why)),
         }
     }
 
-    /// pg_upgrade dumps a server without clients, but the rehearsal can meet a schema that is being changed. Such an error does not
+    /// pg_upgrade dumps a server without clients, but the dry run can meet a schema that is being changed. Such an error does not
     /// come a second time.
-    async fn rehearse_until_sure(&self, spare_memory: Option<u64>) -> Result<Result<(), Outcome>, UpgradeError> {
+    async fn dry_run_until_sure(&self, spare_memory: Option<u64>) -> Result<Result<(), Outcome>, UpgradeError> {
         let (data, next) = (&self.volume.data, self.server(&self.volume.next));
-        let first = match rehearse(data, &next, spare_memory).await? {
+        let first = match perform_dry_run(data, &next, spare_memory).await? {
             Err(Outcome::Refused { error, .. }) => error,
             outcome => return Ok(outcome),
         };
         self.volume.settle()?;
         self.make_next().await?;
-        Ok(match rehearse(data, &next, spare_memory).await? {
+        Ok(match perform_dry_run(data, &next, spare_memory).await? {
             Err(Outcome::Refused { error, .. }) if error != first => {
                 Err(Outcome::Skipped("the schemas kept changing meanwhile".to_owned()))
             }

@@ -1,4 +1,4 @@
-//! Whether the serving primary can spare what the rehearsal takes, while it runs.
+//! Whether the serving primary can spare what the dry run takes, while it runs.
 //!
 //! Both containers share the pod's memory, but each can read only its own use. So the agent keeps writing down what is left of its limit,
 //! and the other container compares that with its own processes.
@@ -22,7 +22,7 @@ use crate::{
 const WATCH_EVERY: Duration = Duration::from_millis(20);
 const SPARE_MEMORY: &str = "spare-memory";
 
-/// What the rehearsal has run short of.
+/// What the dry run has run short of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Shortage {
     Memory,
@@ -30,7 +30,7 @@ pub(super) enum Shortage {
 }
 
 impl Shortage {
-    /// It continues the words "not rehearsed, because".
+    /// It continues the words "no dry run, because".
     pub(super) fn explain(self) -> &'static str {
         match self {
             Self::Memory => "it took too much of the instance's memory, and the upgrade itself needs at least as much",
@@ -51,18 +51,18 @@ pub(super) async fn keep_telling(folder: &Path) -> Infallible {
             && let Err(error) =
                 fs::create_dir_all(folder).and_then(|()| fs::write(folder.join(SPARE_MEMORY), format!("{spare}\n")))
         {
-            tracing::warn!(%error, "failed to tell the rehearsal how much memory is left");
+            tracing::warn!(%error, "failed to tell the dry run how much memory is left");
             return std::future::pending().await;
         }
         sleep(WATCH_EVERY).await;
     }
 }
 
-/// What was there when the rehearsal began.
+/// What was there when the dry run began.
 pub(super) struct Spare {
     /// Where both containers meet.
     pub(super) folder: PathBuf,
-    /// The rehearsal's data directory. All its processes work there.
+    /// The dry run's data directory. All its processes work there.
     pub(super) next: PathBuf,
     /// None if the instance has no limit.
     pub(super) memory: Option<u64>,
@@ -70,7 +70,7 @@ pub(super) struct Spare {
 }
 
 impl Spare {
-    /// Returns once the rehearsal has more than half of the spare memory, or less than half of the room is left.
+    /// Returns once the dry run has more than half of the spare memory, or less than half of the room is left.
     pub(super) async fn await_shortage(mut self) -> Shortage {
         loop {
             // The file is empty for a moment whenever it is written.

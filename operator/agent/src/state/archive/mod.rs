@@ -18,8 +18,8 @@ use std::{
 
 use jiff::Timestamp;
 use pgherd_backup::{
+    inventory_cache::InventoryCache,
     restore::BackupHold,
-    survey::Survey,
     wal::{Rival, UploadRoom},
 };
 use pgherd_core::{
@@ -102,7 +102,7 @@ pub(crate) struct RivalFinding {
 pub(crate) struct ArchiveScans {
     pub(crate) of: Option<(ClusterLocation, TimelineId)>,
     /// What earlier looks have listed and read.
-    pub(crate) survey: Survey,
+    pub(crate) inventory_cache: InventoryCache,
     /// Ids of the backups that the operator asked about last.
     pub(crate) asked: BTreeSet<String>,
     /// The dismissal of lost commits that the last look knew.

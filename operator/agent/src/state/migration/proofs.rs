@@ -32,7 +32,7 @@ pub(crate) struct Stamp {
 
 /// All that the proofs rest on, at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Ground {
+pub(crate) struct Baseline {
     /// Names the processes that send and apply the changes. None while one of them is missing.
     pub(crate) streams: Option<String>,
     pub(crate) tables: BTreeMap<TableName, Stamp>,
@@ -40,7 +40,7 @@ pub(crate) struct Ground {
     pub(crate) unsent: Vec<TableName>,
 }
 
-impl Ground {
+impl Baseline {
     pub(crate) fn find_source_definition(&self, table: &TableName) -> Option<&String> {
         self.tables.get(table).map(|Stamp { definitions: [source, _], .. }| source)
     }
@@ -83,9 +83,9 @@ pub(crate) struct Tally {
 
 impl Proofs {
     /// For the failback, whose stream begins where both servers were equal.
-    pub(crate) fn inherit(ground: Ground) -> Self {
+    pub(crate) fn inherit(baseline: Baseline) -> Self {
         let proofs = Self::default();
-        for (table, stamp) in ground.tables {
+        for (table, stamp) in baseline.tables {
             proofs.note(table, Stamp { writes: 0, ..stamp }, Outcome::Equal, Duration::ZERO);
         }
         proofs
@@ -102,9 +102,9 @@ impl Proofs {
         self.lock().insert(table, Proof { stamp, outcome, until });
     }
 
-    pub(crate) fn tally(&self, ground: &Ground) -> Tally {
+    pub(crate) fn tally(&self, baseline: &Baseline) -> Tally {
         let (proofs, mut tally, now) = (self.lock(), Tally::default(), Instant::now());
-        for (table, stamp) in &ground.tables {
+        for (table, stamp) in &baseline.tables {
             let proof = proofs.get(table).filter(|proof| proof.stamp == *stamp);
             if proof.is_none_or(|proof| proof.until.is_some_and(|until| until <= now)) {
                 tally.due.push((table.clone(), stamp.clone()));
@@ -137,28 +137,28 @@ mod tests {
         ("app".to_owned(), table.to_owned())
     }
 
-    fn ground(stamps: [Stamp; 2]) -> Ground {
-        Ground { tables: [name("a"), name("b")].into_iter().zip(stamps).collect(), ..Ground::default() }
+    fn baseline(stamps: [Stamp; 2]) -> Baseline {
+        Baseline { tables: [name("a"), name("b")].into_iter().zip(stamps).collect(), ..Baseline::default() }
     }
 
     #[test]
     fn another_stamp_voids_only_the_proof_of_its_table() {
         let written = Stamp { writes: 1, ..Stamp::default() };
-        let proofs = Proofs::inherit(ground([Stamp::default(), written.clone()]));
-        assert_eq!(proofs.tally(&ground(Default::default())).equal, [name("a"), name("b")]);
+        let proofs = Proofs::inherit(baseline([Stamp::default(), written.clone()]));
+        assert_eq!(proofs.tally(&baseline(Default::default())).equal, [name("a"), name("b")]);
         for changed in [written, Stamp { definitions: [String::new(), "altered".to_owned()], writes: 0 }] {
-            let tally = proofs.tally(&ground([Stamp::default(), changed.clone()]));
+            let tally = proofs.tally(&baseline([Stamp::default(), changed.clone()]));
             assert_eq!((tally.equal, tally.unknown, tally.due), (vec![name("a")], 1, vec![(name("b"), changed)]));
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_difference_stays_known_while_its_table_is_read_again() {
-        let (proofs, ground) = (Proofs::inherit(ground(Default::default())), ground(Default::default()));
+        let (proofs, baseline) = (Proofs::inherit(baseline(Default::default())), baseline(Default::default()));
         proofs.note(name("b"), Stamp::default(), Outcome::Differs(String::new()), Duration::from_secs(1));
-        assert_eq!(proofs.tally(&ground).due, []);
+        assert_eq!(proofs.tally(&baseline).due, []);
         tokio::time::advance(Duration::from_secs(10)).await;
-        let tally = proofs.tally(&ground);
+        let tally = proofs.tally(&baseline);
         assert_eq!((tally.due.len(), tally.differing.len(), tally.unknown), (1, 1, 0));
     }
 }

@@ -81,10 +81,10 @@ impl Execution<'_> {
     }
 
     /// Asks by dry runs whether clients could be led away from the primary, by its label or else by the Service.
-    pub(super) async fn rehearse_route(&self) -> Result<(), ExecuteError> {
+    pub(super) async fn dry_run_route(&self) -> Result<(), ExecuteError> {
         let holder = self.observed.holder_pod().map(|pod| pod.name.as_str());
         let Some(change) = decide_unrouted(self.observed, holder).pop() else { return Ok(()) };
-        let Err(error) = self.rehearse_role(&change).await else { return Ok(()) };
+        let Err(error) = self.dry_run_role(&change).await else { return Ok(()) };
         let label = format!("the role label of {} can't be changed: {}", change.pod, error_chain(&error));
         let (name, params) = (rw_service(&self.cluster.name), PatchParams::default().dry_run());
         let outcome = self.patch_selector(&name, (ROLE_PRIMARY, Some(&name)), &params, LONG_TIMEOUT).await;

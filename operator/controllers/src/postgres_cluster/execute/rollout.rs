@@ -65,7 +65,7 @@ impl Execution<'_> {
         // The route leaves the primary while it is down, so it must be able to return. A pod that is ending can't wait for this test.
         let is_serving = self.observed.holder_pod().is_some_and(|pod| !pod.terminating) && !seen.released;
         if is_serving {
-            self.rehearse_route().await?;
+            self.dry_run_route().await?;
         }
         if self.replace_if_same(seen, &change.register).await?.is_some() {
             self.wake_all();

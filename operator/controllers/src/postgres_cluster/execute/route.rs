@@ -167,7 +167,7 @@ impl Execution<'_> {
     }
 
     /// Asks whether the label could be changed, and changes nothing.
-    pub(super) async fn rehearse_role(&self, change: &RoleChange) -> Result<bool, LabelError> {
+    pub(super) async fn dry_run_role(&self, change: &RoleChange) -> Result<bool, LabelError> {
         if self.unchanged.hangs {
             return Err(LabelError::TimedOut);
         }

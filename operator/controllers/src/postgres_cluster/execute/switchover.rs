@@ -46,7 +46,7 @@ impl Execution<'_> {
                     return Ok(());
                 }
                 // Once the primary has stopped, a route that can't move is an outage.
-                if let Err(error) = self.rehearse_route().await {
+                if let Err(error) = self.dry_run_route().await {
                     return self.hold_back(request.as_ref(), error).await;
                 }
                 if self.replace_if_same(seen, register).await?.is_none() {

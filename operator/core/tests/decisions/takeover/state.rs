@@ -31,7 +31,7 @@ pub(crate) struct ArchiveScan {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum Stage {
     #[default]
-    Survey,
+    Preflight,
     AwaitSilence,
     ReplaceOwner,
     WriteRecord,

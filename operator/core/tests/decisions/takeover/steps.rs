@@ -80,7 +80,7 @@ impl Takeover {
     fn advance(&self, state: &mut State, index: usize) -> Option<()> {
         let mut own = Some(state.newcomers[index]).filter(|own| !own.is_refused)?;
         own.stage = match own.stage {
-            Stage::Survey => {
+            Stage::Preflight => {
                 (own.origin, own.look) = (state.origin, self.look(state));
                 own.commits = own.look.commits;
                 if state.owner == index { Stage::ReplaceOwner } else { Stage::AwaitSilence }
@@ -91,7 +91,7 @@ impl Takeover {
             }
             Stage::AwaitSilence => Stage::ReplaceOwner,
             Stage::ReplaceOwner if own.origin != state.origin && self.keeps(Rule::SuccessorIsCreateOnly) => {
-                Stage::Survey
+                Stage::Preflight
             }
             Stage::ReplaceOwner => {
                 state.displaced_living |= state.owner != index && !state.has_paused[state.owner];
@@ -105,13 +105,13 @@ impl Takeover {
             Stage::LookAgain
                 if self.keeps(Rule::LookAgain) && (own.look, own.origin) != (self.look(state), state.origin) =>
             {
-                Stage::Survey
+                Stage::Preflight
             }
             Stage::LookAgain => Stage::UploadHistory,
             Stage::UploadHistory
                 if state.timelines[own.timeline()].is_some() && self.keeps(Rule::HistoryBeforeServing) =>
             {
-                Stage::Survey
+                Stage::Preflight
             }
             Stage::UploadHistory => {
                 state.timelines[own.timeline()].get_or_insert(Timeline { origin: own.origin, commits: own.commits });
@@ -125,7 +125,7 @@ impl Takeover {
                 Stage::Serving
             }
         };
-        state.newcomers[index] = if own.stage == Stage::Survey { Newcomer::default() } else { own };
+        state.newcomers[index] = if own.stage == Stage::Preflight { Newcomer::default() } else { own };
         Some(())
     }
 

@@ -31,7 +31,7 @@ pub(super) struct Accident {
     pub warnings: Vec<String>,
     /// The burst to which it belongs, if that has dropped parts of tables before it. The undo can't bring those back.
     damaging_burst: Option<EntryId>,
-    // Only `survey` finds the rest.
+    // Only `with_neighbours` finds the rest.
     /// Those that are not included.
     pub neighbours: Vec<Group>,
     pub evidence: Evidence,
@@ -57,7 +57,7 @@ impl Accident {
     }
 
     /// Finds what others did during and after it, and takes in the neighbours that the user wants.
-    pub(super) fn survey(mut self, list: &[Loss], coverage: &Coverage, inclusion: Option<Inclusion>) -> Self {
+    pub(super) fn with_neighbours(mut self, list: &[Loss], coverage: &Coverage, inclusion: Option<Inclusion>) -> Self {
         let choice = Choice { is_burst: self.is_burst(), is_extended: false };
         let mut neighbourhood = Neighbourhood::find(list, &self.losses, choice);
         self.hides_traffic = neighbourhood.hides_traffic;

@@ -1,9 +1,9 @@
 //! `look --dropped`: runs `pgherd list-losses` in an instance, which has the store's settings and keys. A list that lacks any time up to
 //! now ends with an error.
 
+pub(super) mod accident_search;
 pub(super) mod names;
 mod render;
-pub(super) mod survey;
 
 use jiff::{Timestamp, Zoned};
 use pgherd_core::quantity::parse_duration;
@@ -111,7 +111,7 @@ pub(super) async fn find_last(session: &Session, call: &Look, cluster: &Cluster)
     let (id, list) = find_last_id(session, call, cluster).await?;
     // This list has only the sum of a run.
     let Some(last) = Accident::find(&list.losses, id, find_min_rows(call)).filter(|_| id.last.is_none()) else {
-        return survey::find_accident(session, call, cluster, Before::Entry(id)).await;
+        return accident_search::find_accident(session, call, cluster, Before::Entry(id)).await;
     };
     session.say(&format!("The last entry is {id}, {}.", render::describe_accident(&last, &session.now())))?;
     Ok(last)

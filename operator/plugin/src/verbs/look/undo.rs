@@ -11,12 +11,12 @@ mod drops;
 pub(super) mod load;
 mod migrations;
 pub(super) mod plan;
+pub(super) mod preflight;
 mod record;
 pub(super) mod repair;
 mod report;
 mod rows;
 pub(super) mod set_back;
-pub(super) mod survey;
 pub(super) mod take_back;
 mod unlogged;
 mod verdict;
@@ -49,7 +49,7 @@ pub(super) const SAVED_PREFIX: &str = "pgherd_saved_";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry: Before) -> Result<i32> {
-    let accident = wait::limit(session, list::survey::find_accident(session, call, cluster, entry)).await?;
+    let accident = wait::limit(session, list::accident_search::find_accident(session, call, cluster, entry)).await?;
     let end = accident
         .find_end()
         .ok_or_else(|| Error::Failed("The list does not tell where the accident ends.".to_owned()))?;
@@ -82,7 +82,7 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry
     }
     report::show_plan(session, call, &accident, &undo)?;
     let outcome = if call.dry_run {
-        wait::limit(session, undo.rehearse(&rescue)).await
+        wait::limit(session, undo.dry_run(&rescue)).await
     } else {
         confirm(call, &format!("This changes the running cluster {}.", call.name)).await?;
         session

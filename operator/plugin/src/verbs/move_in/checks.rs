@@ -18,14 +18,14 @@ use crate::{
     verbs::{
         convert::Verdict,
         gitops::require_suspended,
-        take_over::foresight::{Findings, judge_standby},
+        take_over::preflight::{Findings, judge_standby},
     },
 };
 
 /// Before the preparation.
 pub(super) async fn observe_findings(moving: &Move<'_>, plan: &Plan) -> Findings {
     let (api, names) = (&moving.session.api, &moving.names);
-    let mut findings = Findings { refusals: judge_source(names, &plan.survey, plan.cluster()), notes: Vec::new() };
+    let mut findings = Findings { refusals: judge_source(names, &plan.preflight, plan.cluster()), notes: Vec::new() };
     if plan.has_foreign_login() {
         findings.refusals.push(format!("{} has a role {} already. Choose another --suffix", names.old, names.role));
     }
@@ -53,7 +53,7 @@ pub(super) async fn observe_findings(moving: &Move<'_>, plan: &Plan) -> Findings
 /// After the preparation, with everything read again.
 pub(super) async fn observe_readiness(moving: &Move<'_>) -> Result<Findings> {
     let (old, new) = (moving.get_old().await?, moving.get_new().await?);
-    let refusals = judge_source(&moving.names, &plan::survey(moving, &old).await?, &new);
+    let refusals = judge_source(&moving.names, &plan::preflight(moving, &old).await?, &new);
     let mut findings = Findings { refusals, notes: Vec::new() };
     add_status(&new, &mut findings);
     try_switch(moving, &old, Some(&new), &mut findings).await;
@@ -100,20 +100,20 @@ async fn try_switch(moving: &Move<'_>, old: &Value, new: Option<&Cluster>, findi
     findings.refusals.dedup();
 }
 
-fn judge_source(Names { old, new, role, .. }: &Names, survey: &Value, cluster: &Cluster) -> Vec<String> {
+fn judge_source(Names { old, new, role, .. }: &Names, preflight: &Value, cluster: &Cluster) -> Vec<String> {
     let list = |key: &str| {
-        let names: Vec<&str> = survey.items(key).iter().filter_map(Value::as_str).collect();
+        let names: Vec<&str> = preflight.items(key).iter().filter_map(Value::as_str).collect();
         (!names.is_empty()).then(|| names.join(", "))
     };
     // Each instance needs two, and one that copies needs another one.
-    let needed = 2 * i64::from(cluster.spec.instances) + 1 + survey.number("usedSenders").unwrap_or_default();
-    let follows_other = cluster.standby().system_id.given().is_some_and(|id| id != survey.text("systemId"));
+    let needed = 2 * i64::from(cluster.spec.instances) + 1 + preflight.number("usedSenders").unwrap_or_default();
+    let follows_other = cluster.standby().system_id.given().is_some_and(|id| id != preflight.text("systemId"));
     let tls = cluster.spec.tls.clone().unwrap_or_default();
     let refusals = [
-        (survey["isReplica"] == json!(true)).then(|| format!("the primary of {old} is in recovery. Wait until it is healthy")),
+        (preflight["isReplica"] == json!(true)).then(|| format!("the primary of {old} is in recovery. Wait until it is healthy")),
         follows_other.then(|| format!("{new} follows another database than that of {old}. Choose another --suffix")),
         list("awaitsRestart").map(|names| format!("{old} waits for a restart, because of {names}. Let it restart first")),
-        (survey.number("senders") < Some(needed))
+        (preflight.number("senders") < Some(needed))
             .then(|| format!("{old} has too few WAL senders. Raise its max_wal_senders to {needed}, which restarts it")),
         cluster.spec.outside_replica.as_ref().and_then(|it| it.role.given()).filter(|other| other != role).map(|other| {
             format!("{old} could not follow {new}, whose spec.outsideReplica admits {other}. Set its role to {role}")
@@ -135,13 +135,13 @@ mod tests {
 
     #[test]
     fn each_fact_that_would_stop_the_move_or_its_clients_is_one_refusal() {
-        let survey = json!({"systemId": "7", "isReplica": false, "senders": 10, "usedSenders": 2});
+        let preflight = json!({"systemId": "7", "isReplica": false, "senders": 10, "usedSenders": 2});
         let spec = json!({"instances": 3, "outsideReplica": {"role": "mover_shop_pg"}});
         let cluster = json!({"spec": spec, "status": {"standby": {"systemId": "7"}}});
         let judge = |key: &str, value: Value, cluster: &Value| {
-            let mut survey = survey.clone();
-            survey[key] = value;
-            judge_source(&Names::new("shop", "pg"), &survey, typed(cluster))
+            let mut preflight = preflight.clone();
+            preflight[key] = value;
+            judge_source(&Names::new("shop", "pg"), &preflight, typed(cluster))
         };
         for (key, value, words) in [
             ("systemId", json!("8"), "another database"),

@@ -31,8 +31,8 @@ pub(super) struct Plan {
     pub old: Value,
     /// None while the move has yet to create it.
     pub new: Option<Cluster>,
-    /// The answer of `survey.sql`.
-    pub survey: Value,
+    /// The answer of `preflight.sql`.
+    pub preflight: Value,
     /// The new cluster as the conversion makes it.
     converted: Cluster,
     pub conversion: Conversion,
@@ -46,7 +46,7 @@ impl Plan {
     pub(super) async fn observe(moving: &Move<'_>, old: Value, new: Option<Cluster>) -> Result<Self> {
         let (api, names) = (&moving.session.api, &moving.names);
         api.require("create", EXEC, source::find_primary(&old)?).await?;
-        let survey = wait::limit(moving.session, await_survey(moving, &old)).await?;
+        let preflight = wait::limit(moving.session, await_preflight(moving, &old)).await?;
         let mut conversion = convert(list_documents(moving, &old).await?, None, &moving.call.suffix, Start::MoveIn)?;
         // pgherd makes a backup after the promotion anyway.
         conversion.objects.retain(|object| object["kind"] != "Backup");
@@ -55,9 +55,9 @@ impl Plan {
             Some(secret) => read_key(secret, "password")?,
             None => uuid::Uuid::new_v4().simple().to_string(),
         };
-        let needs_login = login.as_ref().is_none_or(|secret| survey["loginComment"] != render_comment(secret));
+        let needs_login = login.as_ref().is_none_or(|secret| preflight["loginComment"] != render_comment(secret));
         let converted = Cluster::read(conversion.objects.first().cloned().unwrap_or_default())?;
-        let mut plan = Self { old, new, survey, converted, conversion, password, secrets: Vec::new(), needs_login };
+        let mut plan = Self { old, new, preflight, converted, conversion, password, secrets: Vec::new(), needs_login };
         if login.is_none() {
             let secret =
                 build_secret(names, &names.login_secret, &[("username", &names.role), ("password", &plan.password)]);
@@ -102,7 +102,7 @@ impl Plan {
 
     /// A role with the login's name that this verb has not made.
     pub(super) fn has_foreign_login(&self) -> bool {
-        self.survey["loginComment"].as_str().is_some_and(|comment| !comment.starts_with(COMMENT))
+        self.preflight["loginComment"].as_str().is_some_and(|comment| !comment.starts_with(COMMENT))
     }
 
     /// The patch by which an existing new cluster admits the source as its replica.
@@ -134,15 +134,15 @@ impl Plan {
     }
 }
 
-pub(super) async fn survey(moving: &Move<'_>, old: &Value) -> Result<Value> {
+pub(super) async fn preflight(moving: &Move<'_>, old: &Value) -> Result<Value> {
     let primary = moving.reach(source::find_primary(old)?);
-    primary.query("postgres", include_str!("survey.sql"), &[("role", &moving.names.role)]).await
+    primary.query("postgres", include_str!("preflight.sql"), &[("role", &moving.names.role)]).await
 }
 
-async fn await_survey(moving: &Move<'_>, old: &Value) -> Result<Value> {
+async fn await_preflight(moving: &Move<'_>, old: &Value) -> Result<Value> {
     let begun = Instant::now();
     loop {
-        match survey(moving, old).await {
+        match preflight(moving, old).await {
             Err(Error::Failed(_)) if begun.elapsed() < START_TIMEOUT => tokio::time::sleep(wait::PAUSE).await,
             outcome => return outcome,
         }

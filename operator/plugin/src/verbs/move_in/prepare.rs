@@ -47,7 +47,7 @@ pub(super) async fn apply(moving: &Move<'_>, plan: &Plan) -> Result<()> {
     if plan.needs_login {
         create_login(moving, plan).await?;
     }
-    if source::build_admission(&plan.old, &names.role).is_some() || plan.survey["isAdmitted"] != true {
+    if source::build_admission(&plan.old, &names.role).is_some() || plan.preflight["isAdmitted"] != true {
         admit_login(moving).await?;
     }
     if let Some(patch) = plan.build_failback(names) {
@@ -69,7 +69,8 @@ async fn create_login(moving: &Move<'_>, plan: &Plan) -> Result<()> {
     let Names { role, login_secret, .. } = &moving.names;
     let comment = quote_literal(&plan::render_comment(&moving.session.api.get(SECRETS, login_secret).await?));
     let verifier = quote_literal(&postgres_protocol::password::scram_sha_256(plan.password.as_bytes()));
-    let (verb, name) = (if plan.survey["loginComment"].is_null() { "CREATE" } else { "ALTER" }, quote_identifier(role));
+    let (verb, name) =
+        (if plan.preflight["loginComment"].is_null() { "CREATE" } else { "ALTER" }, quote_identifier(role));
     let script = format!(
         "BEGIN;
         {verb} ROLE {name} LOGIN REPLICATION PASSWORD {verifier};
@@ -85,7 +86,7 @@ async fn create_login(moving: &Move<'_>, plan: &Plan) -> Result<()> {
 async fn admit_login(moving: &Move<'_>) -> Result<()> {
     let (Names { old, role, .. }, begun) = (&moving.names, Instant::now());
     moving.update_old(|old| Ok(source::build_admission(old, role))).await?;
-    let judge = async |cluster: &Value| match plan::survey(moving, cluster).await?["isAdmitted"] == true {
+    let judge = async |cluster: &Value| match plan::preflight(moving, cluster).await?["isAdmitted"] == true {
         true => Ok(Step::Done(format!("{old} admits {role}"))),
         false if begun.elapsed() < TROUBLE_TIMEOUT => Ok(Step::Going(String::new())),
         false => {

@@ -254,8 +254,8 @@ pub(super) async fn read_control_data(moving: &Move<'_>, old: &Value) -> Result<
 /// Clients reach the source again once its primary answers, and its pod is ready.
 async fn await_service(moving: &Move<'_>) -> Result<()> {
     let (name, begun) = (&moving.names.old, Instant::now());
-    let judge = async |old: &Value| match plan::survey(moving, old).await {
-        Ok(survey) if survey["isReplica"] == false && is_ready(moving, old).await? => {
+    let judge = async |old: &Value| match plan::preflight(moving, old).await {
+        Ok(preflight) if preflight["isReplica"] == false && is_ready(moving, old).await? => {
             Ok(Step::Done(format!("{name} runs again")))
         }
         _ if begun.elapsed() < 3 * STALL_TIMEOUT => Ok(Step::Going(format!("waiting until {name} runs again"))),

@@ -9,7 +9,7 @@ use pgherd_core::load::{
 
 use super::{
     conclusion::{Tense, name_table, quote},
-    survey::{Period, Survey},
+    overview::{LoadOverview, Period},
 };
 use crate::{diagnosis::render_termination, screens::Style};
 
@@ -73,24 +73,24 @@ fn advise_on_holder(holder: &Holder) -> &'static str {
 }
 
 /// The command that ends the transaction at the root of the present cause, where that is safe.
-pub(super) fn find_command(finding: &Finding<'_>, survey: &Survey<'_>, style: &Style) -> Option<String> {
+pub(super) fn find_command(finding: &Finding<'_>, overview: &LoadOverview<'_>, style: &Style) -> Option<String> {
     let root: &Backend = match finding.cause {
         Cause::Blocked(queue) => &queue.root,
         Cause::VacuumHeldBack(.., holder) => holder.session.as_ref()?,
         _ => return None,
     };
     let statement = render_termination(root.pid, root.backend_start?, root.transaction_start);
-    let command = format!("kubectl pgherd psql {} {} -- -c \"{statement}\"", survey.cluster.name(), finding.pod);
-    (survey.period == Period::Present && root.may_be_ended()).then(|| style.command(&command))
+    let command = format!("kubectl pgherd psql {} {} -- -c \"{statement}\"", overview.cluster.name(), finding.pod);
+    (overview.period == Period::Present && root.may_be_ended()).then(|| style.command(&command))
 }
 
 /// What was seen where no cause was found, and what to look at next. None if there was hardly any load.
-pub(super) fn observe(survey: &Survey<'_>) -> Option<(String, String)> {
-    let (summary, tense) = (&survey.total, Tense::of(survey.period));
-    let matters = |share: &&Share| survey.sessions(share.load.total()) >= LEAST_SESSIONS;
+pub(super) fn observe(overview: &LoadOverview<'_>) -> Option<(String, String)> {
+    let (summary, tense) = (&overview.total, Tense::of(overview.period));
+    let matters = |share: &&Share| overview.sessions(share.load.total()) >= LEAST_SESSIONS;
     let stands_out = |share: &&Share| share.load.total() * 3 >= summary.load.total();
     if let Some(share) = find_heaviest(summary).filter(matters).filter(stands_out) {
-        let is_known = survey.instances.iter().all(|instance| instance.has_evidence());
+        let is_known = overview.instances.iter().all(|instance| instance.has_evidence());
         let duration_ms = share.estimate_duration_us().filter(|_| is_known).map(|us| us / 1_000);
         return Some((describe_heaviest(share, summary, duration_ms, tense), advise_on_heaviest(share, is_known)));
     }
@@ -104,7 +104,7 @@ pub(super) fn observe(survey: &Survey<'_>) -> Option<(String, String)> {
     }
     let seen = format!("The load {} spread over many statements", tense.pick("is", "was"));
     let next = "Rank them by their total time with pg_stat_statements".to_owned();
-    (survey.sessions(summary.load.total()) >= 1.0).then_some((seen, next))
+    (overview.sessions(summary.load.total()) >= 1.0).then_some((seen, next))
 }
 
 fn describe_heaviest(share: &Share, summary: &Summary, duration_ms: Option<u64>, tense: Tense) -> String {

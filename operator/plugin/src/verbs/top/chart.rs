@@ -7,7 +7,7 @@ use pgherd_core::load::{
     summary::{Load, Summary},
 };
 
-use super::survey::{Mark, MarkKind, Survey, average, measure_union, select, to_time};
+use super::overview::{LoadOverview, Mark, MarkKind, average, measure_union, select, to_time};
 use crate::{screens::layout::wrap, time};
 
 const ROWS: usize = 6;
@@ -63,8 +63,8 @@ impl Bar<'_> {
     }
 }
 
-pub(super) fn draw(survey: &Survey<'_>, now: &Zoned, width: Option<usize>) -> Vec<String> {
-    let Some((from_ms, to_ms)) = survey.period.bounds() else { return Vec::new() };
+pub(super) fn draw(overview: &LoadOverview<'_>, now: &Zoned, width: Option<usize>) -> Vec<String> {
+    let Some((from_ms, to_ms)) = overview.period.bounds() else { return Vec::new() };
     let width = width.unwrap_or(MAX_WIDTH).min(MAX_WIDTH);
     let count = |minutes: i64| {
         ((to_ms - 1).div_euclid(minutes * MINUTE_MS) - from_ms.div_euclid(minutes * MINUTE_MS) + 1).max(1) as usize
@@ -73,7 +73,7 @@ pub(super) fn draw(survey: &Survey<'_>, now: &Zoned, width: Option<usize>) -> Ve
     let (step_ms, bar_width) = (minutes * MINUTE_MS, ((width - MARGIN) / count(minutes)).clamp(1, MAX_BAR_WIDTH));
     let build = |from_ms: i64| {
         let records = Vec::from_iter(
-            survey.instances.iter().flat_map(|it| select(&it.records, Some((from_ms, from_ms + step_ms)))),
+            overview.instances.iter().flat_map(|it| select(&it.records, Some((from_ms, from_ms + step_ms)))),
         );
         let mut load = Load::default();
         records.iter().for_each(|record| load.add(&record.summary.load));
@@ -105,14 +105,14 @@ pub(super) fn draw(survey: &Survey<'_>, now: &Zoned, width: Option<usize>) -> Ve
         }
     }
     legend.extend(bars.iter().any(|bar| bar.records.is_empty()).then(|| "? no history".to_owned()));
-    lines.extend(draw_marks(&survey.marks, |at_ms| (at_ms - first_ms) as usize * bar_width / step_ms as usize));
+    lines.extend(draw_marks(&overview.marks, |at_ms| (at_ms - first_ms) as usize * bar_width / step_ms as usize));
     let unit = if minutes == 1 { "minute".to_owned() } else { format!("{minutes} minutes") };
     lines.insert(0, format!("Active sessions, on average per {unit}:"));
     // An entry must not be broken across lines.
     let legend = Vec::from_iter(legend.iter().map(|entry| entry.replace(' ', "_"))).join(", ");
     let wrapped = wrap(&legend, "", "", Some(width)).into_iter().filter(|line| !line.is_empty());
     lines.extend(wrapped.map(|line| line.replace('_', " ")));
-    for mark in survey.marks.iter().skip(survey.marks.len().saturating_sub(LISTED_MARKS)) {
+    for mark in overview.marks.iter().skip(overview.marks.len().saturating_sub(LISTED_MARKS)) {
         let text = format!("{} {} {}", sign_of(mark.kind), time::second(to_time(mark.at_ms), now), mark.text);
         lines.extend(wrap(&text, "", "  ", Some(width)));
     }

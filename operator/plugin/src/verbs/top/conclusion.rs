@@ -11,7 +11,7 @@ use pgherd_core::load::{
 
 use super::{
     facts::describe_age,
-    survey::{Period, Survey, to_time},
+    overview::{LoadOverview, Period, to_time},
 };
 use crate::{screens::Style, time};
 
@@ -31,8 +31,8 @@ impl Tense {
     }
 }
 
-pub(super) fn describe(finding: &Finding<'_>, survey: &Survey<'_>, style: &Style) -> String {
-    let tense = Tense::of(survey.period);
+pub(super) fn describe(finding: &Finding<'_>, overview: &LoadOverview<'_>, style: &Style) -> String {
+    let tense = Tense::of(overview.period);
     let mut what = describe_cause(finding, tense);
     if let Some(throttled) = finding.throttled {
         let uses = tense.pick("uses", "used");
@@ -41,7 +41,7 @@ pub(super) fn describe(finding: &Finding<'_>, survey: &Survey<'_>, style: &Style
     if !finding.summary.full_pools.is_empty() && !matches!(finding.cause, Cause::PoolFull(_)) {
         what = format!("{what}. That also {} a pool", tense.pick("fills", "filled"));
     }
-    if survey.period == Period::Present {
+    if overview.period == Period::Present {
         return format!("Most likely cause: {what}.");
     }
     // The end is rounded up, so that a single minute has two different ends.

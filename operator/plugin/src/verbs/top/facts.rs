@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::{
     conclusion::{Tense, name_table},
-    survey::{InstanceLoad, average, round},
+    overview::{InstanceLoad, average, round},
 };
 use crate::time;
 

@@ -10,7 +10,7 @@ use super::{
     advice, chart,
     conclusion::{Tense, describe},
     facts::list_facts,
-    survey::{InstanceLoad, Period, Survey, to_time},
+    overview::{InstanceLoad, LoadOverview, Period, to_time},
 };
 use crate::{
     screens::{
@@ -25,36 +25,37 @@ const APPLICATIONS: usize = 3;
 /// A smaller load would be shown as 0.0.
 const LEAST_SESSIONS: f64 = 0.05;
 
-pub(super) fn draw(survey: &Survey<'_>, style: &Style) -> Vec<String> {
+pub(super) fn draw(overview: &LoadOverview<'_>, style: &Style) -> Vec<String> {
     let sentence = |text: &str| wrap(text, "", "  ", style.width);
-    let facts = survey.instances.iter().flat_map(|instance| list_facts(instance, Tense::of(survey.period)));
-    let facts = facts.chain(list_pools(survey)).chain(survey.notes.iter().cloned());
+    let facts = overview.instances.iter().flat_map(|instance| list_facts(instance, Tense::of(overview.period)));
+    let facts = facts.chain(list_pools(overview)).chain(overview.notes.iter().cloned());
     let parts = [
-        chart::draw(survey, &style.now, style.width),
-        [draw_title(survey, style), draw_waits(survey)]
+        chart::draw(overview, &style.now, style.width),
+        [draw_title(overview, style), draw_waits(overview)]
             .into_iter()
             .flatten()
             .flat_map(|text| sentence(&text))
             .collect(),
-        draw_shares(survey, "STATEMENT", &survey.total.statements, STATEMENTS, style, |share| share.name.clone()),
-        draw_shares(survey, "APPLICATION", &survey.total.applications, APPLICATIONS, style, name_application),
-        survey.instances.iter().flat_map(|instance| draw_queues(instance, survey.period, style)).collect(),
+        draw_shares(overview, "STATEMENT", &overview.total.statements, STATEMENTS, style, |share| share.name.clone()),
+        draw_shares(overview, "APPLICATION", &overview.total.applications, APPLICATIONS, style, name_application),
+        overview.instances.iter().flat_map(|instance| draw_queues(instance, overview.period, style)).collect(),
         facts.flat_map(|fact| sentence(&fact)).collect(),
-        draw_conclusion(survey, style),
+        draw_conclusion(overview, style),
     ];
     let lines = Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join(&String::new());
     // The agent has cleaned its texts, but a superuser can write into the history's files.
     lines.iter().map(|line| line.chars().map(make_printable).collect()).collect()
 }
 
-fn draw_title(survey: &Survey<'_>, style: &Style) -> Option<String> {
-    let when = match survey.period.focus() {
+fn draw_title(overview: &LoadOverview<'_>, style: &Style) -> Option<String> {
+    let when = match overview.period.focus() {
         None => format!("at {}", time::second(style.now.timestamp(), &style.now)),
         Some((from, to)) => {
             format!("from {} to {}", time::minute(to_time(from), &style.now), time::minute(to_time(to), &style.now))
         }
     };
-    let busy = survey.instances.iter().map(|instance| (&instance.pod, survey.sessions(instance.summary.load.total())));
+    let busy =
+        overview.instances.iter().map(|instance| (&instance.pod, overview.sessions(instance.summary.load.total())));
     let busy = Vec::from_iter(busy.filter(|(_, sessions)| *sessions >= LEAST_SESSIONS));
     let places = match busy.as_slice() {
         [] => String::new(),
@@ -64,19 +65,19 @@ fn draw_title(survey: &Survey<'_>, style: &Style) -> Option<String> {
             Vec::from_iter(all.iter().map(|(pod, sessions)| format!("{pod} {sessions:.1}"))).join(", ")
         ),
     };
-    let load = match survey.total.load.total() {
-        _ if survey.watched_ms == 0 => "nothing is known".to_owned(),
+    let load = match overview.total.load.total() {
+        _ if overview.watched_ms == 0 => "nothing is known".to_owned(),
         0 => "no session was seen active".to_owned(),
-        ms => format!("{} active sessions on average{places}", render(survey.sessions(ms))),
+        ms => format!("{} active sessions on average{places}", render(overview.sessions(ms))),
     };
-    Some(format!("{} {when}: {load}.", survey.cluster.name()))
+    Some(format!("{} {when}: {load}.", overview.cluster.name()))
 }
 
-fn draw_waits(survey: &Survey<'_>) -> Option<String> {
-    let mut kinds = Vec::from_iter(&survey.total.load.0);
+fn draw_waits(overview: &LoadOverview<'_>) -> Option<String> {
+    let mut kinds = Vec::from_iter(&overview.total.load.0);
     kinds.sort_by_key(|(_, ms)| std::cmp::Reverse(**ms));
     let parts = Vec::from_iter(
-        kinds.into_iter().map(|(kind, ms)| format!("{} {}", chart::present(*kind).1, render(survey.sessions(*ms)))),
+        kinds.into_iter().map(|(kind, ms)| format!("{} {}", chart::present(*kind).1, render(overview.sessions(*ms)))),
     );
     (!parts.is_empty()).then(|| format!("By kind of wait: {}.", parts.join(", ")))
 }
@@ -86,7 +87,7 @@ fn render(sessions: f64) -> String {
 }
 
 fn draw_shares(
-    survey: &Survey<'_>,
+    overview: &LoadOverview<'_>,
     heading: &str,
     shares: &[Share],
     count: usize,
@@ -98,13 +99,14 @@ fn draw_shares(
     let margin = "SESSIONS    ".len() + shown.iter().map(|share| kind(share).len()).fold("MOSTLY".len(), usize::max);
     let row = |share: &Share| {
         let name = abridge(&name(share), style.width.map_or(usize::MAX, |width| width - margin));
-        vec![format!("{:>8}", render(survey.sessions(share.load.total()))), kind(share).to_owned(), name]
+        vec![format!("{:>8}", render(overview.sessions(share.load.total()))), kind(share).to_owned(), name]
     };
     let mut rows = Vec::from_iter(shown.iter().map(row));
     if !rows.is_empty() {
         rows.insert(0, ["SESSIONS", "MOSTLY", heading].map(String::from).to_vec());
     }
-    let rest = survey.sessions(survey.total.load.total().saturating_sub(shown.iter().map(|it| it.load.total()).sum()));
+    let rest =
+        overview.sessions(overview.total.load.total().saturating_sub(shown.iter().map(|it| it.load.total()).sum()));
     rows.extend(
         (rest >= LEAST_SESSIONS).then(|| vec![format!("{rest:>8.1}"), String::new(), "(all others)".to_owned()]),
     );
@@ -165,23 +167,24 @@ fn draw_queue(queue: &LockQueue, style: &Style) -> Vec<String> {
 }
 
 /// The cause and its remedy, or else what was seen and what to look at next.
-fn draw_conclusion(survey: &Survey<'_>, style: &Style) -> Vec<String> {
+fn draw_conclusion(overview: &LoadOverview<'_>, style: &Style) -> Vec<String> {
     const NO_CAUSE: &str = "These figures point to no single cause.";
-    let finding = survey.find_cause();
-    let sentences = match (&finding, advice::observe(survey)) {
+    let finding = overview.find_cause();
+    let sentences = match (&finding, advice::observe(overview)) {
         (Some(finding), _) => {
-            vec![describe(finding, survey, style), format!("Next: {}.", advice::advise(&finding.cause))]
+            vec![describe(finding, overview, style), format!("Next: {}.", advice::advise(&finding.cause))]
         }
         (None, Some((seen, next))) => vec![format!("{NO_CAUSE} {seen}."), format!("Next: {next}.")],
-        (None, None) => Vec::from_iter((survey.total.load.total() > 0).then(|| NO_CAUSE.to_owned())),
+        (None, None) => Vec::from_iter((overview.total.load.total() > 0).then(|| NO_CAUSE.to_owned())),
     };
     // A command stays on one line, so that it can be pasted.
-    let command = finding.and_then(|finding| advice::find_command(&finding, survey, style)).map(|it| format!("  {it}"));
+    let command =
+        finding.and_then(|finding| advice::find_command(&finding, overview, style)).map(|it| format!("  {it}"));
     sentences.iter().flat_map(|text| wrap(text, "", "  ", style.width)).chain(command).collect()
 }
 
-fn list_pools<'a>(survey: &'a Survey<'_>) -> impl Iterator<Item = String> + 'a {
-    survey
+fn list_pools<'a>(overview: &'a LoadOverview<'_>) -> impl Iterator<Item = String> + 'a {
+    overview
         .total
         .full_pools
         .iter()

@@ -54,7 +54,7 @@ fn blocked_day() -> Vec<Record> {
                 waited_ms: 70_000,
                 ..Waiter::default()
             };
-            let at = survey::to_time(record.from_ms);
+            let at = overview::to_time(record.from_ms);
             record.summary.queues = vec![LockQueue {
                 at,
                 root,
@@ -71,11 +71,11 @@ fn blocked_day() -> Vec<Record> {
     (1..=1_440).filter(|ago| !(8..=10).contains(ago)).map(build).collect()
 }
 
-fn survey_of<'a>(cluster: &'a Value, since: Option<u64>, at: Option<&str>, others: Vec<Answer>) -> Survey<'a> {
+fn overview_of<'a>(cluster: &'a Value, since: Option<u64>, at: Option<&str>, others: Vec<Answer>) -> LoadOverview<'a> {
     let at = at.map(|text| time::parse_moment("--at", "", text, &now()).unwrap());
     let period = Period::choose(since.map(Duration::from_mins), at, &now()).unwrap();
     let answers = [Answer::Records([blocked_day(), blocked_day()].concat(), Saving::Works)].into_iter().chain(others);
-    Survey::new(
+    LoadOverview::new(
         typed(cluster),
         period,
         answers.enumerate().map(|(index, it)| (format!("old-{index}"), it)).collect(),
@@ -88,7 +88,7 @@ fn the_chart_shows_the_load_the_gap_the_restart_and_the_failover() {
     let failover = json!({"at": "2026-12-18T01:50:10Z", "from": "old-0", "to": "old-1", "planned": false});
     let mut cluster = with(cluster(), json!({"lastFailover": failover}));
     cluster["metadata"]["creationTimestamp"] = json!("2026-01-01T00:00:00Z");
-    let screen = screen::draw(&survey_of(&cluster, Some(30), None, Vec::new()), &style());
+    let screen = screen::draw(&overview_of(&cluster, Some(30), None, Vec::new()), &style());
     let expected = [
         "Active sessions, on average per minute:",
         "   11 |                    LLLLLLLLLLLLLLLLLLLL",
@@ -116,7 +116,7 @@ fn every_period_fits_80_columns_names_the_lock_and_cannot_steer_the_terminal() {
     let cluster = cluster();
     let sinces = [21, 72, 73, 74, 120, 146, 700, 1_440].map(|minutes| (Some(minutes), None));
     for (since, at) in sinces.into_iter().chain([(None, Some("02:45"))]) {
-        let screen = screen::draw(&survey_of(&cluster, since, at, Vec::new()), &style());
+        let screen = screen::draw(&overview_of(&cluster, since, at, Vec::new()), &style());
         let is_safe = |line: &String| line.chars().count() <= 80 && !line.contains(['\u{1b}', '\u{202e}']);
         assert!(screen.iter().all(is_safe), "{}", screen.join("\n"));
         let words = screen.join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
@@ -130,7 +130,7 @@ fn the_json_has_the_figures_of_the_chosen_minutes_and_names_what_is_missing() {
     let cluster = cluster();
     let others =
         vec![Answer::Failed("gone".to_owned()), Answer::Records(vec![minute(15, 3, WaitKind::Disk)], Saving::NoRoom)];
-    let json = survey_of(&cluster, None, Some("02:45"), others).to_json(&style());
+    let json = overview_of(&cluster, None, Some("02:45"), others).to_json(&style());
     assert_eq!(
         (&json["waits"], &json["cause"]["kind"]),
         (&json!({"lock": 11.0, "disk": 1.0}), &json!("sessionsBlocked"))
@@ -140,7 +140,7 @@ fn the_json_has_the_figures_of_the_chosen_minutes_and_names_what_is_missing() {
         ["old-1 is missing: gone", "old-2 keeps only the last hour"].iter().all(|it| notes.contains(it)),
         "{notes}"
     );
-    assert_eq!(survey_of(&cluster, None, Some("02:20"), Vec::new()).to_json(&style())["cause"], Value::Null);
+    assert_eq!(overview_of(&cluster, None, Some("02:20"), Vec::new()).to_json(&style())["cause"], Value::Null);
 }
 
 #[test]
@@ -150,7 +150,7 @@ fn the_present_adds_up_instances_whose_last_seconds_differ() {
     short.to_ms = short.from_ms + 4_000;
     let answers =
         [minute(1, 11, WaitKind::Lock), short].map(|it| ("old-0".to_owned(), Answer::Records(vec![it], Saving::Works)));
-    let json = Survey::new(typed(&cluster), Period::Present, answers.into(), &now()).to_json(&style());
+    let json = LoadOverview::new(typed(&cluster), Period::Present, answers.into(), &now()).to_json(&style());
     assert_eq!(json["waits"], json!({"lock": 11.0, "cpu": 3.0}));
 }
 

@@ -22,16 +22,16 @@ use super::{
     final_sync::large_objects::{self, Purpose},
     follow::failures::count_copied,
     hosted::former_role,
+    preflight::{
+        definitions::{Depth, Reader},
+        left_behind::list_left_behind,
+    },
     servers::{
         access::Access,
         link::{Link, READ_TIMEOUT},
         statements::NAME,
         subscription::has_subscription,
         table::{Rows, list_tables},
-    },
-    survey::{
-        definitions::{Depth, Reader},
-        left_behind::list_left_behind,
     },
 };
 use crate::{

@@ -48,8 +48,8 @@ async fn maintain_database(own: Session, link: Link, choice: Choice) -> Result<(
     // The server stops too when the migration is given up.
     own.execute("SET client_connection_check_interval = '1s'").await?;
     let filled = views::list_filled(&link.leader).await?;
-    // A view may read this data. If it can't be copied, the rehearsal of the cutover says why.
-    if let Err(error) = final_sync::copy(slice::from_ref(&link), &choice, Occasion::Rehearsal).await {
+    // A view may read this data. If it can't be copied, the dry run of the cutover says why.
+    if let Err(error) = final_sync::copy(slice::from_ref(&link), &choice, Occasion::DryRun).await {
         tracing::warn!(%error, "failed to copy the data that is not replicated");
     }
     drop(link);

@@ -21,13 +21,13 @@ use super::{
     COPY_TIMEOUT, MigrationError, connect_here,
     follow::suspension::{Incoming, suspend},
     hosted::drift,
+    preflight::{blockers::refuse_blockers, definitions::Depth},
     schema::{Ending, copy_schema},
     servers::{
         objects::{self, Stage, observe_stage},
         plan::Plan,
         subscription::{has_subscription, subscribe},
     },
-    survey::{blockers::refuse_blockers, definitions::Depth},
 };
 use crate::{
     base::causes::describe_chain,
@@ -198,7 +198,7 @@ async fn copy(agent: &Agent, plan: &Plan<'_>, admin: &Session, database: &Moving
     }
     // Somebody may have removed it since an attempt that failed below.
     objects::publish(&theirs, there, true).await?;
-    // The survey names those that fail.
+    // The preflight names those that fail.
     settings::copy(agent, plan, database).await?;
     suspend(&ours, Incoming::OldRows).await?;
     subscribe(&ours, &theirs, &plan.source.conninfo_here(there), true).await

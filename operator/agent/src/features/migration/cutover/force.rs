@@ -61,7 +61,7 @@ async fn open(
     if journal.forced.as_ref().is_none_or(|forced| forced.order != order) {
         let mut missing = vec![format!(
             "the source did not answer ({}), so it was not closed. This cluster may lack its last transactions, and its changes of large \
-             objects, unlogged tables and extensions' tables since the last rehearsal",
+             objects, unlogged tables and extensions' tables since the last dry run",
             describe_chain(trouble)
         )];
         let (copied, all) = count_copied(ours).await?;

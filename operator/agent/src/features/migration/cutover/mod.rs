@@ -1,10 +1,10 @@
 //! The cutover: makes the follower take the writes, once nothing stands against that.
 
+pub(super) mod dry_run;
 pub(super) mod failback;
 pub(super) mod force;
 mod pause;
 mod preparation;
-pub(super) mod rehearsal;
 
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use self::pause::{Ending, Terms};
 use super::{
     MigrationError, TIMEOUT,
     final_sync::Choice,
+    preflight,
     proof::{Standing, name_table},
     report::Situation,
     servers::{
@@ -24,7 +25,6 @@ use super::{
         side::Side,
         subscription::{has_subscription, subscribe, unsubscribe},
     },
-    survey,
 };
 use crate::{
     base::{
@@ -32,7 +32,7 @@ use crate::{
         findings::{Findings, Severity},
     },
     postgres::sql::SqlError,
-    state::migration::{Inheritance, MigrationMemory, ProofMemory, RehearsalMemory},
+    state::migration::{DryRunMemory, Inheritance, MigrationMemory, ProofMemory},
 };
 
 /// The checkpointer starts again after a crash of any process.
@@ -93,13 +93,13 @@ async fn try_move(
     if !is_forced && !situation.list_doubts().is_empty() {
         return Ok(None);
     }
-    let (findings, schemas) = survey::before_move(pair, memory).await?;
+    let (findings, schemas) = preflight::before_move(pair, memory).await?;
     situation.blockers.extend(findings);
     if !is_forced && !situation.list_doubts().is_empty() {
         return Ok(None);
     }
     let choice = choose(pair, journal).await?;
-    let has_ended = rehearse(pair, choice.clone(), true, situation, &mut memory.rehearsal).await?;
+    let has_ended = perform_dry_run(pair, choice.clone(), true, situation, &mut memory.dry_run).await?;
     let doubts = situation.list_doubts();
     if !has_ended || !is_forced && !doubts.is_empty() {
         // What a forced cutover overrules is no reason to call for the user.
@@ -117,11 +117,11 @@ async fn try_move(
             doubts.iter().map(|doubt| doubt.trim_start_matches("writes can't move, because ").to_owned()).collect()
         }),
     };
-    (memory.proof.job, memory.rehearsal.job) = (None, None);
+    (memory.proof.job, memory.dry_run.job) = (None, None);
     let prepared = preparation::prepare(pair, &terms).await.inspect_err(|error| {
-        // The rehearsal rests after a failure, so a statement that harms a server is not sent every second.
+        // The dry run rests after a failure, so a statement that harms a server is not sent every second.
         if matches!(error, MigrationError::Sql(_)) {
-            memory.rehearsal = RehearsalMemory::default();
+            memory.dry_run = DryRunMemory::default();
         }
     })?;
     journal.attempt = Some(Attempt::Closing { order, count: journal.count_closings(order) + 1, start });
@@ -148,7 +148,7 @@ fn conclude(
     };
     // While the source followed, nothing has voided the proofs for its clients' writes. So only the failback inherits them.
     let inheritance =
-        (terms.has_failback && !pair.we_lead).then(|| Inheritance { slots, ground: terms.standing.ground.clone() });
+        (terms.has_failback && !pair.we_lead).then(|| Inheritance { slots, baseline: terms.standing.baseline.clone() });
     *memory =
         MigrationMemory { proof: ProofMemory { inheritance, ..ProofMemory::default() }, ..MigrationMemory::default() };
     let missing = journal.forced.as_ref().filter(|_| terms.overruled.is_some()).map(|forced| forced.missing.clone());
@@ -171,16 +171,16 @@ pub(super) async fn choose(pair: Pair<'_>, journal: &Journal) -> Result<Choice, 
     Ok(choice.within(journal.synced.as_ref().filter(|synced| synced.marks == marks)))
 }
 
-/// Adds what the rehearsal has shown to the situation. False while it has no result.
-pub(super) async fn rehearse(
+/// Adds what the dry run has shown to the situation. False while it has no result.
+pub(super) async fn perform_dry_run(
     pair: Pair<'_>,
     choice: Choice,
     is_ordered: bool,
     situation: &mut Situation,
-    memory: &mut RehearsalMemory,
+    memory: &mut DryRunMemory,
 ) -> Result<bool, SqlError> {
-    let Some(mut found) = rehearsal::rehearse(pair, choice, is_ordered, memory).await? else {
-        situation.progress.push("the move is rehearsed".to_owned());
+    let Some(mut found) = dry_run::perform_dry_run(pair, choice, is_ordered, memory).await? else {
+        situation.progress.push("the dry run of the cutover is under way".to_owned());
         return Ok(false);
     };
     let Standing { busy, .. } = &situation.standing;
@@ -190,7 +190,7 @@ pub(super) async fn rehearse(
             (*time, format!("the comparison of {}, which changes all the time", name_table(table)))
         }),
     );
-    let too_long = rehearsal::refuse_pause(pause, found.parts, pair.extra_pause());
+    let too_long = dry_run::refuse_pause(pause, found.parts, pair.extra_pause());
     (situation.extra_pause, situation.is_too_slow) = (Some(pause), too_long.is_some());
     situation.blockers.extend(Findings::of(Severity::Blocker, found.blockers.into_iter().chain(too_long)));
     Ok(true)

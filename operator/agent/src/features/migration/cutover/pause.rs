@@ -13,6 +13,7 @@ use crate::{
         final_sync::{self, Choice, Occasion, sequences},
         follow::guard,
         hosted::drift::Checked,
+        preflight::writers::refuse_clients,
         proof::{self, Standing},
         servers::{
             journal::{Attempt, FinalSyncRecord, Forced, Journal, Order},
@@ -22,7 +23,6 @@ use crate::{
             statements::END_CLIENTS,
             subscription::{drop_slot, drop_subscription, make_slot},
         },
-        survey::writers::refuse_clients,
     },
     postgres::sql::SqlError,
     state::migration::proofs::Proofs,

@@ -10,6 +10,7 @@ use crate::{
         MigrationError, TIMEOUT,
         final_sync::sequences::{self, Values},
         follow::{follower_writes, suspension},
+        preflight::writers::refuse_clients,
         proof,
         servers::{
             link::Link,
@@ -19,7 +20,6 @@ use crate::{
             statements::WRITERS,
             subscription::{drop_slot, make_slot},
         },
-        survey::writers::refuse_clients,
     },
     postgres::sql::SqlError,
 };
@@ -63,8 +63,8 @@ pub(super) async fn prepare(pair: Pair<'_>, terms: &Terms<'_>) -> Result<Prepare
     // Taking the watch off takes long with many tables, so it waits until the follower keeps up.
     if !is_forced {
         outwait_backlog(from).await?;
-        // The survey may have revoked a right on a column, which changes its table's stamp.
-        proof::confirm_ground(pair, terms.standing).await?;
+        // The preflight may have revoked a right on a column, which changes its table's stamp.
+        proof::confirm_baseline(pair, terms.standing).await?;
     }
     for (_, session) in &to.databases {
         follower_writes::stop_watching(session).await.map_err(follower_writes::explain_lock)?;

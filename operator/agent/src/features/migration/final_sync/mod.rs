@@ -1,5 +1,5 @@
 //! The final sync brings over what logical replication does not: sequences, large objects, and the rows of unlogged tables and of
-//! extensions' tables. It is rehearsed while clients write, and repeated in the pause.
+//! extensions' tables. It has a dry run while clients write, and is repeated in the pause.
 
 pub(super) mod large_objects;
 mod numbers;
@@ -53,7 +53,7 @@ impl Choice {
 /// When the data is copied.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Occasion {
-    Rehearsal,
+    DryRun,
     Pause,
 }
 
@@ -105,7 +105,7 @@ async fn copy_tables(
                 "rows",
             ));
         };
-        let is_early = occasion == Occasion::Rehearsal
+        let is_early = occasion == Occasion::DryRun
             && table.extension.is_some()
             && !link.follower.query(HAS_WORKERS, &[&table.extension]).await?.is_empty();
         rows::copy(link, [table, other], if is_early { "ROLLBACK" } else { "COMMIT" })

@@ -40,7 +40,7 @@ pub(super) async fn pass_leader(link: &Link, are_left_out: bool) -> Result<(), S
     }
 }
 
-/// Passes a number that a row names, if the leader's counter can have given it out since the last rehearsal.
+/// Passes a number that a row names, if the leader's counter can have given it out since the last dry run.
 pub(super) async fn pass_nearby(own: &Session, number: i64) -> Result<(), SqlError> {
     if number - use_up(own, 1).await? < NEARBY { pass(own, number).await } else { Ok(()) }
 }

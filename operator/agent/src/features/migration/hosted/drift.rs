@@ -10,8 +10,8 @@ use crate::{
     features::migration::{
         MigrationError,
         follow::guard::is_guarded,
+        preflight::definitions::{Depth, Reader},
         servers::{pair::Pair, plan::Plan, records},
-        survey::definitions::{Depth, Reader},
     },
     postgres::sql::{Session, SqlError},
 };

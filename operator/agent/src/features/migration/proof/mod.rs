@@ -3,7 +3,7 @@
 //! Each table is compared once. The result holds while the stream of changes has no gap and the table keeps its stamp, and the pause
 //! only checks these two things. [`crate::state::migration::proofs`] says why that is enough.
 
-mod ground;
+mod baseline;
 mod reading;
 mod repair;
 
@@ -23,7 +23,7 @@ use crate::{
     postgres::sql::SqlError,
     state::migration::{
         Inheritance, Job, ProofMemory, Remembered,
-        proofs::{Ground, Outcome, Proofs, TableName, Tally},
+        proofs::{Baseline, Outcome, Proofs, TableName, Tally},
     },
 };
 
@@ -40,7 +40,7 @@ pub(super) struct Standing {
     pub(super) compared: usize,
     /// The tables that are compared in the pause, and how long each one takes.
     pub(super) busy: Vec<(TableName, Duration)>,
-    pub(super) ground: Ground,
+    pub(super) baseline: Baseline,
 }
 
 /// Goes on with the proof. The follower's tables must all be copied, and be watched.
@@ -49,8 +49,8 @@ pub(super) async fn advance(
     is_ordered: bool,
     memory: &mut ProofMemory,
 ) -> Result<Standing, MigrationError> {
-    let ground = recall_ground(pair, is_ordered, memory).await?;
-    let Some(streams) = &ground.streams else {
+    let baseline = recall_baseline(pair, is_ordered, memory).await?;
+    let Some(streams) = &baseline.streams else {
         let progress = Some("the tables are compared once the other server receives changes".to_owned());
         return Ok(Standing { progress, ..Standing::default() });
     };
@@ -58,17 +58,17 @@ pub(super) async fn advance(
         (memory.job, memory.proofs) = (None, Proofs::default());
         memory.streams.clone_from(streams);
     }
-    let trouble = compare_due(pair, &ground, is_ordered, memory).await?;
-    let tally = memory.proofs.tally(&ground);
+    let trouble = compare_due(pair, &baseline, is_ordered, memory).await?;
+    let tally = memory.proofs.tally(&baseline);
     // A change of the source's table is a new cause of differences, against which no copy has been tried yet.
     memory.copied_again.retain(|table, definition| {
-        !tally.equal.contains(table) && ground.find_source_definition(table) == definition.as_ref()
+        !tally.equal.contains(table) && baseline.find_source_definition(table) == definition.as_ref()
     });
     let compared = tally.equal.len() + tally.busy.len();
     let is_reading = !pair.we_lead && (tally.unknown > 0 || memory.job.is_some());
-    if !pair.we_lead && !is_reading && repair(pair, &ground, &tally, memory).await? {
+    if !pair.we_lead && !is_reading && repair(pair, &baseline, &tally, memory).await? {
         let progress = Some("tables that differ are copied again".to_owned());
-        return Ok(Standing { progress, ground, ..Standing::default() });
+        return Ok(Standing { progress, baseline, ..Standing::default() });
     }
     // A difference is no blocker before pgherd has tried to correct it.
     let awaits_repair =
@@ -77,33 +77,33 @@ pub(super) async fn advance(
         tally.differing.iter().cloned().partition(|(table, _)| awaits_repair(table));
     let progress = (tally.unknown + waiting.len() > 0).then(|| {
         let trouble = trouble.map(|why| format!(" (the last attempt has failed: {why})")).unwrap_or_default();
-        format!("{compared} of {} tables are compared{trouble}", ground.tables.len())
+        format!("{compared} of {} tables are compared{trouble}", baseline.tables.len())
     });
-    let blockers = describe_blockers(&ground, &differing, &tally.unfit);
-    Ok(Standing { blockers, progress, compared, busy: tally.busy, ground })
+    let blockers = describe_blockers(&baseline, &differing, &tally.unfit);
+    Ok(Standing { blockers, progress, compared, busy: tally.busy, baseline })
 }
 
-async fn recall_ground(pair: Pair<'_>, is_ordered: bool, memory: &mut ProofMemory) -> Result<Ground, SqlError> {
+async fn recall_baseline(pair: Pair<'_>, is_ordered: bool, memory: &mut ProofMemory) -> Result<Baseline, SqlError> {
     let (question, began) = (format!("{} {}", pair.we_lead, pair.plan.name_question()), Instant::now());
-    if let Some(known) = memory.ground.as_ref().and_then(|known| known.recall(&question))
+    if let Some(known) = memory.baseline.as_ref().and_then(|known| known.recall(&question))
         && !is_ordered
-        && known.streams == ground::observe_streams(pair).await?
+        && known.streams == baseline::observe_streams(pair).await?
     {
         return Ok(known.clone());
     }
-    let ground = ground::observe(pair).await?;
-    memory.ground = Some(Remembered::new(question, ground.clone(), began.elapsed() * REST_FACTOR));
-    Ok(ground)
+    let baseline = baseline::observe(pair).await?;
+    memory.baseline = Some(Remembered::new(question, baseline.clone(), began.elapsed() * REST_FACTOR));
+    Ok(baseline)
 }
 
 /// Returns why the comparison has ended early, if it has.
 async fn compare_due(
     pair: Pair<'_>,
-    ground: &Ground,
+    baseline: &Baseline,
     is_ordered: bool,
     memory: &mut ProofMemory,
 ) -> Result<Option<String>, SqlError> {
-    let due = memory.proofs.tally(ground).due;
+    let due = memory.proofs.tally(baseline).due;
     if memory.job.is_none()
         && !due.is_empty()
         && (is_ordered || memory.rests_until.is_none_or(|end| end <= Instant::now()))
@@ -118,7 +118,12 @@ async fn compare_due(
 }
 
 /// Whether tables are copied again now. A table that still differs afterwards is left to the user.
-async fn repair(pair: Pair<'_>, ground: &Ground, tally: &Tally, memory: &mut ProofMemory) -> Result<bool, SqlError> {
+async fn repair(
+    pair: Pair<'_>,
+    baseline: &Baseline,
+    tally: &Tally,
+    memory: &mut ProofMemory,
+) -> Result<bool, SqlError> {
     let wanted = Vec::from_iter(
         tally.differing.iter().map(|(table, _)| table).filter(|table| !memory.copied_again.contains_key(*table)),
     );
@@ -136,7 +141,7 @@ async fn repair(pair: Pair<'_>, ground: &Ground, tally: &Tally, memory: &mut Pro
                 "a migrated table differs from the source, so it is copied again"
             );
             let table = (link.database.clone(), table);
-            let definition = ground.find_source_definition(&table).cloned();
+            let definition = baseline.find_source_definition(&table).cloned();
             memory.copied_again.insert(table, definition);
         }
     }
@@ -148,14 +153,18 @@ async fn repair(pair: Pair<'_>, ground: &Ground, tally: &Tally, memory: &mut Pro
     Ok(has_begun)
 }
 
-fn describe_blockers(ground: &Ground, differing: &[(TableName, String)], unfit: &[(TableName, String)]) -> Findings {
+fn describe_blockers(
+    baseline: &Baseline,
+    differing: &[(TableName, String)],
+    unfit: &[(TableName, String)],
+) -> Findings {
     let explain = |tables: &[(TableName, String)]| {
         Vec::from_iter(tables.iter().map(|(table, how)| format!("{} ({how})", name_table(table))))
     };
     let mut found = Findings::default();
     let what = "writes can't move, because the publication pgherd_migration does not bring all changes of these tables to the other server \
         (drop them, add them to it on both servers and refresh the subscription, or list them in spec.migration.leaveOut.rows)";
-    found.name(Severity::Blocker, what, &Vec::from_iter(ground.unsent.iter().map(name_table)));
+    found.name(Severity::Blocker, what, &Vec::from_iter(baseline.unsent.iter().map(name_table)));
     let what = "writes can't move, because these tables differ, and a second copy is unsafe or has not helped (correct their rows, end \
         FormerServerWrites if the cluster shows it, or list them in spec.migration.leaveOut.rows)";
     found.name(Severity::Blocker, what, &explain(differing));
@@ -169,12 +178,12 @@ pub(super) fn name_table((database, table): &TableName) -> String {
 }
 
 /// Fails unless the streams and the stamps are still those of the proof.
-pub(super) async fn confirm_ground(pair: Pair<'_>, standing: &Standing) -> Result<(), MigrationError> {
-    let now = ground::observe(pair).await?;
-    if now.streams != standing.ground.streams {
+pub(super) async fn confirm_baseline(pair: Pair<'_>, standing: &Standing) -> Result<(), MigrationError> {
+    let now = baseline::observe(pair).await?;
+    if now.streams != standing.baseline.streams {
         return Err(MigrationError::Interrupted("the stream of changes was cut off"));
     }
-    let changed = now.tables.iter().filter(|(table, stamp)| standing.ground.tables.get(*table) != Some(*stamp));
+    let changed = now.tables.iter().filter(|(table, stamp)| standing.baseline.tables.get(*table) != Some(*stamp));
     match changed.map(|(table, _)| table).chain(&now.unsent).next() {
         Some(table) => Err(MigrationError::Waits(format!("{} was changed after its comparison", name_table(table)))),
         None => Ok(()),
@@ -188,11 +197,11 @@ pub(super) async fn confirm(
     links: &[Link],
     proofs: &Proofs,
 ) -> Result<(), MigrationError> {
-    confirm_ground(pair, standing).await?;
+    confirm_baseline(pair, standing).await?;
     let busy = Vec::from_iter(standing.busy.iter().map(|(table, _)| table.clone()));
     let Some(table) = reading::find_differing(links, &busy).await? else { return Ok(()) };
     let (why, stamp) =
-        (format!("{} differs", name_table(&table)), standing.ground.tables.get(&table).cloned().unwrap_or_default());
+        (format!("{} differs", name_table(&table)), standing.baseline.tables.get(&table).cloned().unwrap_or_default());
     proofs.note(table, stamp, Outcome::Differs("in the pause of the last move".to_owned()), Duration::ZERO);
     Err(MigrationError::Refused(why))
 }
@@ -220,10 +229,10 @@ pub(super) async fn pass_on(
     subscribe.await?;
     let end = Instant::now() + TIMEOUT;
     while was_unread && Instant::now() < end {
-        if let Some(streams) = ground::observe_streams(pair).await? {
+        if let Some(streams) = baseline::observe_streams(pair).await? {
             // A slot that has taken its place would begin later.
             if are_slots(pair, &inheritance, "restart_lsn < $1").await? {
-                (memory.streams, memory.proofs) = (streams, Proofs::inherit(inheritance.ground));
+                (memory.streams, memory.proofs) = (streams, Proofs::inherit(inheritance.baseline));
             }
             break;
         }

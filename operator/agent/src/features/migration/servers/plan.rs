@@ -12,7 +12,7 @@ use crate::{
         MigrationError, TIMEOUT, connect_here,
         copy::properties::{Declared, Translation},
         hosted::former_role,
-        survey::definitions::Reader,
+        preflight::definitions::Reader,
     },
     postgres::{
         log::LogWatch,

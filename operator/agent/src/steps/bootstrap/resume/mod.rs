@@ -2,7 +2,7 @@
 //! The restore comes first, so a restore that fails displaces nobody. See [`pgherd_core::backup::resume`].
 
 mod knock;
-mod survey;
+mod preflight;
 mod takeover;
 
 use std::time::Duration;
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     knock::Knock,
-    survey::{Estate, store_fails, survey},
+    preflight::{Estate, run_preflight, store_fails},
     takeover::Takeover,
 };
 use super::{plan::validate_major, recover::Recovery, replay::RecoveryKind};
@@ -37,7 +37,7 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
     let folder =
         ClusterFolder::connect(store, &config.cluster).await.map_err(|error| stall(agent, store_fails(error)))?;
     // The network may admit a new pod late, and the store may be starting too.
-    let found = Box::pin(survey(&with_retries(&folder, interval * 2), &config.uid, settings, agent)).await;
+    let found = Box::pin(run_preflight(&with_retries(&folder, interval * 2), &config.uid, settings, agent)).await;
     let found = found.map_err(|blocker| stall(agent, blocker))?;
     agent.board.update_resume(|resume| resume.blocker = None);
     let Some(estate) = found else { return Ok(None) };

@@ -11,7 +11,7 @@ use pgherd_backup::{
 use pgherd_core::{backup::resume::CurrentDatabase, cluster::register::Term};
 use tokio::time::sleep;
 
-use super::survey::Estate;
+use super::preflight::Estate;
 use crate::{
     base::causes::describe_chain,
     lease::holding::LeaseError,

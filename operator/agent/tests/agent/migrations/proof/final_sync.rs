@@ -38,7 +38,7 @@ async fn large_objects_and_rows_without_wal_come_along_and_go_back() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_takes_too_long_blocks_the_move_until_the_user_accepts_the_pause_or_leaves_it_out() {
-    // Each server computes another value, so each rehearsal has to copy the table.
+    // Each server computes another value, so each dry run has to copy the table.
     let slow = "CREATE FUNCTION slowly(int) RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT current_setting('port') FROM pg_sleep($1) $$; \
         CREATE UNLOGGED TABLE slow (id int, port text GENERATED ALWAYS AS (slowly(id)) STORED); INSERT INTO slow VALUES (1)";
     let mut it = Migration::prepare(

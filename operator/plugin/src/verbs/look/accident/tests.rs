@@ -27,7 +27,7 @@ fn the_last_accident_is_a_whole_burst_and_nothing_routine() {
 
     let warn = |id: &str| Accident::find(&list, id.parse().unwrap(), 10).unwrap().warnings.concat();
     let burst = Accident::find(&list[..3], "1:0/10".parse().unwrap(), 10).unwrap();
-    let doubts = burst.survey(&list[..3], &Coverage::Known(Default::default()), None).list_doubts();
+    let doubts = burst.with_neighbours(&list[..3], &Coverage::Known(Default::default()), None).list_doubts();
     assert!(doubts[0].ends_with("left out: migrations had 1 row deleted in the transaction 1:0/28."));
     assert!(warn("1:0/30").contains("part of the burst 1:0/10"));
     assert!(warn("1:0/40").contains("was dropped. If the accident began there, use the range 1:0/10..1:0/40"));

@@ -32,7 +32,11 @@ fn find(drafts: &[Vec<Draft>], (first, last): (i64, i64), is_run: bool) -> Accid
     let id = if first == last { name(first) } else { format!("{}..{}", name(first), name(last)) };
     let run = json!({"file": 7, "rows": 1200, "run": {"lastLsn": format!("0/{last:X}"), "commits": 1200}});
     list.extend(is_run.then(|| loss(&id, "Deleted", run)));
-    Accident::find(&list, id.parse().unwrap(), 1000).unwrap().survey(&list, &Coverage::Known(Default::default()), None)
+    Accident::find(&list, id.parse().unwrap(), 1000).unwrap().with_neighbours(
+        &list,
+        &Coverage::Known(Default::default()),
+        None,
+    )
 }
 
 /// The transactions of the accident, of its similar neighbours, and of its other neighbours.

@@ -1,6 +1,6 @@
 //! Chooses the name under which an undo restores a whole database. Pure.
 
-use super::survey::Survey;
+use super::preflight::LoadPreflight;
 use crate::verbs::look::rescue::sql::quote_name;
 
 /// PostgreSQL cuts a longer name.
@@ -12,13 +12,13 @@ pub(super) struct NewDatabase {
     pub explanation: Option<String>,
     /// These statements swap it with the damaged database.
     pub renames: Vec<String>,
-    pub survey: Survey,
+    pub preflight: LoadPreflight,
 }
 
 impl NewDatabase {
     /// It gets the `wanted` name, unless that is `in_use`. `blocker` begins the explanation then.
-    pub(super) fn plan(survey: Survey, wanted: &str, in_use: &[&str], blocker: &str) -> Self {
-        let mut database = Self { name: wanted.to_owned(), explanation: None, renames: Vec::new(), survey };
+    pub(super) fn plan(preflight: LoadPreflight, wanted: &str, in_use: &[&str], blocker: &str) -> Self {
+        let mut database = Self { name: wanted.to_owned(), explanation: None, renames: Vec::new(), preflight };
         if in_use.contains(&wanted) {
             let (restored, damaged) = (name_beside(wanted, "restored", in_use), name_beside(wanted, "damaged", in_use));
             let rename =

@@ -6,7 +6,7 @@ use std::{process::Stdio, time::Instant};
 use jiff::Timestamp;
 use pgherd_loader::order::{NAME_PREFIX, Order, Report, Request, State, Wish};
 
-use super::survey::Survey;
+use super::preflight::LoadPreflight;
 use crate::{
     cli::Leniency,
     error::{Error, Result},
@@ -35,11 +35,11 @@ pub(crate) async fn find(primary: &impl Host, wish: &Wish) -> Result<Option<Repo
     reports.into_iter().find(|report| report.state.is_alive()).map(|report| require_same(report, wish)).transpose()
 }
 
-/// The report begins with the sentences of the `survey`.
+/// The report begins with the sentences of the `preflight`.
 pub(crate) async fn start(
     rescue: &Rescue<'_, impl Host>,
     wish: &Wish,
-    survey: Survey,
+    preflight: LoadPreflight,
     leniency: Leniency,
 ) -> Result<Report> {
     let (copy, primary) = (rescue.from, rescue.into);
@@ -49,8 +49,8 @@ pub(crate) async fn start(
         name: format!("{NAME_PREFIX}{}", Timestamp::now().as_microsecond()),
         wish: wish.clone(),
         is_partly_enough: leniency.partly,
-        left: survey.left,
-        notes: survey.notes,
+        left: preflight.left,
+        notes: preflight.notes,
         copy: open_login(primary, copy).await?.ok_or_else(closed)?,
     }));
     let mut reports = primary.ask_loader(&request).await?;

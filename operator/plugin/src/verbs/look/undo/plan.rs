@@ -9,11 +9,11 @@ use super::{
     database::NewDatabase,
     drops::{self, Drops, Restorable},
     load, migrations,
+    preflight::LoadPreflight,
     record::{Record, RecordedUndo},
     repair::{Repair, Setting},
     rows::Repairs,
     set_back::swap::open_loaded,
-    survey::Survey,
     unlogged,
     verdict::Counts,
 };
@@ -100,8 +100,8 @@ impl Undo {
                     "an earlier undo has restored {origin} as far as that is possible."
                 )));
             }
-            let survey = Survey::observe(rescue, origin).await?;
-            let target = NewDatabase::plan(survey, origin, &in_use, &format!("A database {origin} exists again"));
+            let preflight = LoadPreflight::observe(rescue, origin).await?;
+            let target = NewDatabase::plan(preflight, origin, &in_use, &format!("A database {origin} exists again"));
             return Ok(Self::of_database(accident, origin, target));
         }
         let past = rescue.observe_past(origin).await?;
@@ -111,8 +111,9 @@ impl Undo {
         let present = Catalog::observe(rescue.into, database).await?;
         match drops::decide(&Comparison::new(&past, &present), accident)? {
             Drops::NameInUse(name) => {
-                let survey = Survey::observe(rescue, origin).await?;
-                let target = NewDatabase::plan(survey, database, &in_use, &format!("The name {name} is in use again"));
+                let preflight = LoadPreflight::observe(rescue, origin).await?;
+                let target =
+                    NewDatabase::plan(preflight, database, &in_use, &format!("The name {name} is in use again"));
                 Ok(Self::of_database(accident, origin, target))
             }
             Drops::Restorable(drops) => {
@@ -170,7 +171,7 @@ impl Undo {
         );
         let mut left: Vec<String> = (!target.renames.is_empty()).then_some(beside).into_iter().collect();
         left.extend(accident.describe_missed_writes());
-        left.extend(target.survey.left.iter().cloned());
+        left.extend(target.preflight.left.iter().cloned());
         // A database beside the damaged one repairs nothing there, so a later undo must begin anew.
         let marked = accident.losses.iter().filter(|_| target.renames.is_empty());
         Self {
@@ -180,7 +181,7 @@ impl Undo {
             restoration: Restoration::default(),
             repairs: Repairs::default(),
             objects: vec![format!("database {}", target.name)],
-            notes: [accident.warnings.as_slice(), &target.survey.notes].concat(),
+            notes: [accident.warnings.as_slice(), &target.preflight.notes].concat(),
             target: Target::New(Box::new(target)),
             leniency: Leniency::default(),
             entry: None,
@@ -194,7 +195,7 @@ impl Undo {
             Target::InPlace(_) => {
                 self.restoration.count_bytes() + self.repairs.tables.iter().map(Repair::count_bytes).sum::<i64>()
             }
-            Target::New(database) => database.survey.bytes,
+            Target::New(database) => database.preflight.bytes,
         }
     }
 
@@ -225,7 +226,7 @@ impl Undo {
     }
 
     /// Makes the same comparisons as [`Self::apply`], but keeps no writer waiting, and changes nothing.
-    pub(crate) async fn rehearse(&mut self, rescue: &Rescue<'_, impl Host>) -> Result<Outcome> {
+    pub(crate) async fn dry_run(&mut self, rescue: &Rescue<'_, impl Host>) -> Result<Outcome> {
         let Target::InPlace(database) = &self.target else { return Ok(self.complete(Outcome::default(), Vec::new())) };
         let _watchdog = rescue.start_watchdog()?;
         let mut transfer = Transfer::begin(rescue, &self.origin, database).await?;
@@ -259,8 +260,8 @@ impl Undo {
     async fn restore_database(&mut self, rescue: &Rescue<'_, impl Host>, wish: &Wish) -> Result<Outcome> {
         let (report, is_attached) = match load::find(rescue.into, wish).await? {
             Some(report) => (report, true),
-            // The plan has shown the survey.
-            None => (load::start(rescue, wish, Survey::default(), self.leniency).await?, false),
+            // The plan has shown the preflight's findings.
+            None => (load::start(rescue, wish, LoadPreflight::default(), self.leniency).await?, false),
         };
         let mut report = load::follow(rescue.into, report, (self.leniency, is_attached), rescue.progress).await?;
         self.notes.append(&mut report.notes);

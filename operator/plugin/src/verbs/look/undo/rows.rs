@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{
     plan::Outcome,
     repair::{OtherRows, Repair},
-    verdict::{self, Method, Survey, Tally},
+    verdict::{self, Method, TableComparison, Tally},
 };
 use crate::{
     error::{Error, Result},
@@ -100,10 +100,10 @@ impl Repairs {
 
     /// Compares the staged rows with the tables, and changes none of these.
     pub(super) async fn judge(&mut self, transfer: &mut Transfer<'_>) -> Result<Outcome> {
-        let mut surveys: Vec<Survey> = Vec::new();
+        let mut comparisons: Vec<TableComparison> = Vec::new();
         for repair in &self.tables {
             (transfer.progress)(&format!("comparing the rows of {}", repair.name()))?;
-            surveys.push(transfer.into.call("compare", repair).await?);
+            comparisons.push(transfer.into.call("compare", repair).await?);
         }
         // Without a merge, the first blocker already ends the undo.
         let merges = self.tables.iter().any(|repair| repair.damage.merges);
@@ -111,9 +111,9 @@ impl Repairs {
             (transfer.progress)("finding the rows that depend on rows that can't come back")?;
         }
         let (mut outcome, mut conflicts) = (Outcome::default(), Vec::new());
-        for (repair, survey) in self.tables.iter_mut().zip(surveys) {
+        for (repair, comparison) in self.tables.iter_mut().zip(comparisons) {
             let tallies: Vec<Tally> = transfer.into.call("tally", repair).await?;
-            let verdict = verdict::decide(repair.name(), repair.damage, &survey, &tallies)?;
+            let verdict = verdict::decide(repair.name(), repair.damage, &comparison, &tallies)?;
             (repair.counts, repair.saves) = (verdict.counts, verdict.saves);
             let saved = format!("{}.saved", repair.saved_in);
             // Nothing but the saved rows has the later writes that a merge overwrites, so those must survive a crash.
@@ -129,7 +129,7 @@ impl Repairs {
             outcome.tables.push((repair.name().to_owned(), verdict.counts));
             outcome.can_merge |= verdict.can_merge;
             outcome.left.extend(verdict.left);
-            outcome.left.extend(describe_lost_objects(transfer, repair.name(), &survey).await?);
+            outcome.left.extend(describe_lost_objects(transfer, repair.name(), &comparison).await?);
             conflicts.extend(verdict.conflicts);
         }
         // A row whose key is in use is the cause of the conflicts of all rows that refer to it.
@@ -221,8 +221,12 @@ async fn stage_later_rows(transfer: &mut Transfer<'_>, repair: &Repair, stage: &
     route.copy_rows((later, &rows), (into, stage), name).await
 }
 
-async fn describe_lost_objects(transfer: &mut Transfer<'_>, table: &str, survey: &Survey) -> Result<Option<String>> {
-    let lost: Vec<i64> = transfer.from.call("filter_large_objects", &survey.dangling_numbers).await?;
+async fn describe_lost_objects(
+    transfer: &mut Transfer<'_>,
+    table: &str,
+    comparison: &TableComparison,
+) -> Result<Option<String>> {
+    let lost: Vec<i64> = transfer.from.call("filter_large_objects", &comparison.dangling_numbers).await?;
     let lost: Vec<String> = lost.iter().map(i64::to_string).collect();
     Ok((!lost.is_empty()).then(|| {
         format!(

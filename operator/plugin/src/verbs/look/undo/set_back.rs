@@ -123,12 +123,12 @@ async fn load_or_attach(
         let (from, into) = find_instances(session, &copy, &cluster).await?;
         let rescue = Rescue::new(PREFIX, &from, &into, &progress);
         let present = wait::limit(session, Present::inspect(&into, &wish.database)).await?;
-        let survey = wait::limit(session, plan::survey_past(&rescue, &present)).await?;
-        checks::require_known_room(&cluster, survey.bytes)?;
-        session.say_step(&format!("loading {} ({}) in {}", wish.database, size(survey.bytes), into.pod))?;
+        let preflight = wait::limit(session, plan::check_past(&rescue, &present)).await?;
+        checks::require_known_room(&cluster, preflight.bytes)?;
+        session.say_step(&format!("loading {} ({}) in {}", wish.database, size(preflight.bytes), into.pod))?;
         into.pod.clone_into(&mut pod);
         session.note_load(&pod, &wish.database);
-        wait::limit(session, load::start(&rescue, wish, survey, call.leniency)).await?
+        wait::limit(session, load::start(&rescue, wish, preflight, call.leniency)).await?
     };
     session.note_unfinished(format!("The database {} was not changed.", wish.database));
     let primary = Instance { session, pod: &pod };

@@ -60,7 +60,7 @@ impl Damage {
 /// The answer of `compare` in `compare.sql`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Survey {
+pub(super) struct TableComparison {
     /// The table has a key, or no rows but those that the accident wrote, or the accident has only deleted rows.
     is_comparable: bool,
     /// The added rows were looked up by their keys, so those that were changed since are found too.
@@ -171,8 +171,8 @@ pub(super) struct Conflict {
     pub is_taken: bool,
 }
 
-pub(super) fn decide(table: &str, damage: Damage, survey: &Survey, tallies: &[Tally]) -> Result<Verdict> {
-    if let Some(why) = find_refusal(table, damage, survey, tallies) {
+pub(super) fn decide(table: &str, damage: Damage, comparison: &TableComparison, tallies: &[Tally]) -> Result<Verdict> {
+    if let Some(why) = find_refusal(table, damage, comparison, tallies) {
         return Err(Error::Refused(why));
     }
     let done = |states: &[State]| sum(tallies, states, |tally| tally.blocker.is_none());
@@ -184,14 +184,14 @@ pub(super) fn decide(table: &str, damage: Damage, survey: &Survey, tallies: &[Ta
     };
     let conflicts: Vec<Conflict> = tallies.iter().filter_map(|tally| describe_conflict(table, tally)).collect();
     let mut left: Vec<String> = tallies.iter().filter_map(|tally| describe_left(table, damage, tally)).collect();
-    let untraced = count_untraced(damage, survey, tallies);
+    let untraced = count_untraced(damage, comparison, tallies);
     if untraced > 0 {
         left.push(format!(
             "{table} may still have {} that the accident added, and that were changed or deleted since.",
             count_rows(untraced)
         ));
     }
-    match count_surplus(damage, survey) {
+    match count_surplus(damage, comparison) {
         0 => {}
         ..0 => left.push(format!("The copies don't show all rows of {table} that the accident deleted or added.")),
         rows => left.push(format!(
@@ -199,17 +199,17 @@ pub(super) fn decide(table: &str, damage: Damage, survey: &Survey, tallies: &[Ta
             count_rows(rows)
         )),
     }
-    if damage.is_contested && damage.has_lost_rows() && !survey.is_separated {
+    if damage.is_contested && damage.has_lost_rows() && !comparison.is_separated {
         let effect = match damage.updated {
             0 => "The rows that came back lack those writes.",
             _ => "To revert its updated rows, take this undo back, and undo the transactions one by one.",
         };
         left.push(format!("Others wrote to {table} during the accident. {effect}"));
     }
-    if survey.stale > 0 {
+    if comparison.stale > 0 {
         left.push(format!(
             "Others updated {} of {table} during the accident, which then deleted them. They come back without those updates.",
-            count_rows(survey.stale)
+            count_rows(comparison.stale)
         ));
     }
     let held_back = sum(tallies, &[State::Insert, State::Revert, State::Merge], |tally| tally.blocker.is_some());
@@ -217,7 +217,7 @@ pub(super) fn decide(table: &str, damage: Damage, survey: &Survey, tallies: &[Ta
     let to_save =
         held_back + done(&[State::Replaced, State::Remove, State::Changed, State::Overwritten, State::Contested]);
     let merged = done(&[State::Merge]);
-    let doubts = list_doubts(table, damage, survey, counts.inserted, merged);
+    let doubts = list_doubts(table, damage, comparison, counts.inserted, merged);
     Ok(Verdict { counts, conflicts, left, doubts, merged, can_merge, saves: to_save > 0 })
 }
 
@@ -225,13 +225,14 @@ fn sum(tallies: &[Tally], states: &[State], is_wanted: impl Fn(&Tally) -> bool) 
     tallies.iter().filter(|tally| states.contains(&tally.state) && is_wanted(tally)).map(|tally| tally.rows).sum()
 }
 
-fn find_refusal(table: &str, damage: Damage, survey: &Survey, tallies: &[Tally]) -> Option<String> {
+fn find_refusal(table: &str, damage: Damage, comparison: &TableComparison, tallies: &[Tally]) -> Option<String> {
     let (missing, added) =
         (sum(tallies, &[State::Insert], |_| true), sum(tallies, &[State::Added, State::Adopted], |_| true));
     let is_marked = damage.method == Method::Marks;
     // The marks are also on rows that the accident has only locked.
-    let has_locked_rows = is_marked && damage.deleted > 0 && survey.staged > damage.deleted && !damage.is_repeated();
-    Some(if !survey.is_comparable && survey.staged > 0 && !(damage.is_repeated() && damage.updated == 0) {
+    let has_locked_rows =
+        is_marked && damage.deleted > 0 && comparison.staged > damage.deleted && !damage.is_repeated();
+    Some(if !comparison.is_comparable && comparison.staged > 0 && !(damage.is_repeated() && damage.updated == 0) {
         format!("{table} has no primary key and is not empty, so its old rows can't be matched with the present ones.")
     } else if is_marked && damage.updated > 0 && added > 0 {
         format!(
@@ -241,7 +242,11 @@ fn find_refusal(table: &str, damage: Damage, survey: &Survey, tallies: &[Tally])
         format!(
             "rows of {table} were changed or deleted since, and one copy can't tell them from those that the accident deleted. Add --merge."
         )
-    } else if count_surplus(damage, survey) > 0 && survey.vanished > 0 && !damage.is_repeated() && !damage.merges {
+    } else if count_surplus(damage, comparison) > 0
+        && comparison.vanished > 0
+        && !damage.is_repeated()
+        && !damage.merges
+    {
         format!(
             "others deleted or changed rows of {table} during the accident, and these can't be told from the accident's. \
              Undo its entries one by one, or add --merge, which brings back those rows too."
@@ -257,19 +262,19 @@ fn find_refusal(table: &str, damage: Damage, survey: &Survey, tallies: &[Tally])
 }
 
 /// By how many rows the copies show a larger loss than the WAL does.
-fn count_surplus(damage: Damage, survey: &Survey) -> i64 {
+fn count_surplus(damage: Damage, comparison: &TableComparison) -> i64 {
     match damage.method {
         Method::Difference if !damage.is_emptied => {
-            (survey.vanished - survey.appeared) - (damage.deleted + damage.moved - damage.inserted)
+            (comparison.vanished - comparison.appeared) - (damage.deleted + damage.moved - damage.inserted)
         }
-        Method::Marks => (survey.staged - damage.deleted).min(0),
+        Method::Marks => (comparison.staged - damage.deleted).min(0),
         Method::Difference | Method::Whole => 0,
     }
 }
 
 /// The added rows of which the undo can't tell whether they still exist.
-fn count_untraced(damage: Damage, survey: &Survey, tallies: &[Tally]) -> i64 {
-    let added = if damage.method == Method::Difference { survey.appeared } else { damage.inserted };
-    let found = sum(tallies, &[State::Added, State::Remove], |_| true) + survey.removed_earlier;
-    if survey.is_traced { 0 } else { (added - found).max(0) }
+fn count_untraced(damage: Damage, comparison: &TableComparison, tallies: &[Tally]) -> i64 {
+    let added = if damage.method == Method::Difference { comparison.appeared } else { damage.inserted };
+    let found = sum(tallies, &[State::Added, State::Remove], |_| true) + comparison.removed_earlier;
+    if comparison.is_traced { 0 } else { (added - found).max(0) }
 }

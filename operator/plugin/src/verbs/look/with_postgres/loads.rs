@@ -17,7 +17,7 @@ use crate::{
     cli::Leniency,
     verbs::look::{
         rescue::host::Host,
-        undo::{load, survey::Survey},
+        undo::{load, preflight::LoadPreflight},
     },
 };
 
@@ -29,7 +29,7 @@ const FULL_MIB: u64 = 400;
 const VISITS: &str = "SET ROLE app; CREATE TABLE visits AS SELECT generate_series(1, 100) AS id;";
 
 async fn begin(site: &Site, look: &Postgres) -> Report {
-    load::start(&build_rescue(site, look), &wish("shop"), Survey::default(), Leniency::default()).await.unwrap()
+    load::start(&build_rescue(site, look), &wish("shop"), LoadPreflight::default(), Leniency::default()).await.unwrap()
 }
 
 async fn await_step(site: &Site, words: &str) {

@@ -100,7 +100,7 @@ async fn try_seed(site: &Site, seed: u64) -> Option<Ending> {
 
 /// The user includes the similar neighbours if there are some, and if none of them is a write of the application.
 async fn wants_similar(scene: &Scene<'_>, writes: &Writes) -> bool {
-    let (chosen, more) = (scene.find_accident().await, scene.survey(Some(Inclusion::Similar)).await);
+    let (chosen, more) = (scene.find_accident().await, scene.with_neighbours(Some(Inclusion::Similar)).await);
     more.losses.len() > chosen.losses.len() && !more.losses.iter().any(|loss| writes.has_made(&loss.transactions))
 }
 

@@ -50,13 +50,13 @@ impl<'a> Scene<'a> {
 
     /// As the list shows it now.
     pub(super) async fn find_accident(&self) -> Accident {
-        self.survey(None).await
+        self.with_neighbours(None).await
     }
 
-    pub(super) async fn survey(&self, neighbours: Option<Inclusion>) -> Accident {
+    pub(super) async fn with_neighbours(&self, neighbours: Option<Inclusion>) -> Accident {
         let (list, surroundings) = self.site.search(self.min_rows, Some(self.id), true).await;
         let coverage = Coverage::Known(surroundings.unwrap());
-        Accident::find(&list, self.id, self.min_rows).unwrap().survey(&list, &coverage, neighbours)
+        Accident::find(&list, self.id, self.min_rows).unwrap().with_neighbours(&list, &coverage, neighbours)
     }
 
     pub(super) async fn undo(&self) -> Result<(Undo, Outcome)> {
@@ -89,7 +89,7 @@ impl<'a> Scene<'a> {
     }
 
     pub(super) async fn run(&self, flags: Flags) -> Result<(Undo, Outcome)> {
-        let accident = self.survey(flags.neighbours).await;
+        let accident = self.with_neighbours(flags.neighbours).await;
         let (look, later) = &mut *self.copies.lock().await;
         let look = self.restore(look, "look", accident.start.position).await;
         let mut rescue = Rescue::new(PREFIX, look, &self.site.live, &|_| Ok(()));
@@ -97,7 +97,7 @@ impl<'a> Scene<'a> {
             rescue.later = Some(self.restore(later, "later", accident.find_end().unwrap().position).await);
         }
         let mut undo = Undo::prepare(&rescue, &accident, flags.merge).await?;
-        let outcome = if flags.dry_run { undo.rehearse(&rescue).await } else { undo.apply(&rescue).await }?;
+        let outcome = if flags.dry_run { undo.dry_run(&rescue).await } else { undo.apply(&rescue).await }?;
         Ok((undo, outcome))
     }
 

@@ -19,7 +19,7 @@ use crate::{
         undo::{
             PREFIX, load,
             set_back::{
-                plan::survey_past,
+                plan::check_past,
                 present::Present,
                 swap::{end_replica_sessions, swap_names},
             },
@@ -60,7 +60,7 @@ pub(super) async fn load(rescue: &Rescue<'_, Postgres>, database: &str, leniency
     let (present, wish) = (Present::inspect(rescue.into, database).await?, wish(database));
     let (report, is_attached) = match load::find(rescue.into, &wish).await? {
         Some(report) => (report, true),
-        None => (load::start(rescue, &wish, survey_past(rescue, &present).await?, leniency).await?, false),
+        None => (load::start(rescue, &wish, check_past(rescue, &present).await?, leniency).await?, false),
     };
     Ok(Loaded { present, report: load::follow(rescue.into, report, (leniency, is_attached), rescue.progress).await? })
 }

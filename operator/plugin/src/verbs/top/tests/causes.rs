@@ -11,7 +11,7 @@ use super::*;
 /// Two sessions read the dead rows that an idle transaction keeps, and fill a pool.
 fn bloated() -> Record {
     let mut record = minute(1, 2, WaitKind::Cpu);
-    let (at, since) = (now().timestamp(), survey::to_time(record.from_ms - 240_000));
+    let (at, since) = (now().timestamp(), overview::to_time(record.from_ms - 240_000));
     let [role, database, state] = ["app", "app", "idle in transaction"].map(String::from);
     let (backend_start, transaction_start) = (Some(since), Some(since));
     let session = Backend { pid: 7, role, database, state, backend_start, transaction_start, ..Backend::default() };
@@ -27,8 +27,8 @@ fn bloated() -> Record {
 
 fn show(record: Record) -> (String, Value) {
     let (cluster, answers) = (cluster(), vec![("old-0".to_owned(), Answer::Records(vec![record], Saving::Works))]);
-    let survey = Survey::new(typed(&cluster), Period::Present, answers, &now());
-    (screen::draw(&survey, &Style { width: None, ..style() }).join("\n"), survey.to_json(&style()))
+    let overview = LoadOverview::new(typed(&cluster), Period::Present, answers, &now());
+    (screen::draw(&overview, &Style { width: None, ..style() }).join("\n"), overview.to_json(&style()))
 }
 
 #[test]

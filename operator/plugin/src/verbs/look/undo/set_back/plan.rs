@@ -4,19 +4,19 @@ use super::present::{self, Present};
 use crate::{
     error::{Error, Result},
     exec::Server,
-    verbs::look::{rescue::Rescue, undo::survey::Survey},
+    verbs::look::{rescue::Rescue, undo::preflight::LoadPreflight},
 };
 
 /// Refuses a database that the copy does not have.
-pub(crate) async fn survey_past(rescue: &Rescue<'_, impl Server>, present: &Present) -> Result<Survey> {
+pub(crate) async fn check_past(rescue: &Rescue<'_, impl Server>, present: &Present) -> Result<LoadPreflight> {
     let database = &present.name;
     let then = present::take_open(present::list_all(rescue.from).await?, database).map_err(|others| {
         Error::Refused(format!(
             "no database {database} accepted connections at that moment. The cluster had {others}. Give another time with --to."
         ))
     })?;
-    let mut survey = Survey::observe(rescue, database).await?;
+    let mut preflight = LoadPreflight::observe(rescue, database).await?;
     let note = format!("The owner, grants or settings of {database} have changed since, and go back too.");
-    survey.notes.extend((then.properties != present.properties).then_some(note));
-    Ok(survey)
+    preflight.notes.extend((then.properties != present.properties).then_some(note));
+    Ok(preflight)
 }

@@ -119,7 +119,7 @@ BEGIN
   ) INTO rows;
 END $$;
 
--- Makes the plan. `Survey` in verdict.rs explains the answer.
+-- Makes the plan. `TableComparison` in verdict.rs explains the answer.
 CREATE FUNCTION pgherd_rescue.compare(source jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
   target regclass := source ->> 'name';
@@ -130,7 +130,7 @@ DECLARE
   has_key bool := (pgherd_rescue.find_key(source)).names IS NOT NULL;
   is_traced bool := has_key AND source ->> 'method' = 'Difference';
   is_contested bool := source -> 'isContested';
-  survey jsonb := '{}';
+  comparison jsonb := '{}';
   may_have_new_keys bool;
 BEGIN
   CALL pgherd_rescue.create_scratch(plan, 'pgherd_state text, pgherd_blocker text, pgherd_place tid' || pgherd_rescue.append_columns(source, ', %s text'));
@@ -140,11 +140,11 @@ BEGIN
     CALL pgherd_rescue.forget_survivors(source);
   END IF;
   IF source -> 'others' <> 'null' THEN
-    survey := pgherd_rescue.separate(source);
-    source := source || jsonb_build_object('isContested', NOT survey ? 'isSeparated');
+    comparison := pgherd_rescue.separate(source);
+    source := source || jsonb_build_object('isContested', NOT comparison ? 'isSeparated');
   END IF;
   CALL pgherd_rescue.plan_old_rows(source, scratch);
-  survey := survey || pgherd_rescue.run_on(target, scratch, has_value => true, sql => format(
+  comparison := comparison || pgherd_rescue.run_on(target, scratch, has_value => true, sql => format(
     $q$SELECT jsonb_build_object(
       'isComparable', %5$L::bool OR NOT EXISTS (SELECT FROM ONLY %3$s present WHERE NOT %6$s),
       'staged', (SELECT count(*) FROM %1$s),
@@ -156,25 +156,25 @@ BEGIN
   ));
   -- Without the second copy, the search for added rows reads the whole table.
   EXECUTE format($q$SELECT $1 > 0 AND ($1 > $2 OR EXISTS (SELECT FROM %s WHERE pgherd_place IS NULL))$q$, plan)
-  INTO may_have_new_keys USING (source -> 'updated')::bigint, (survey -> 'staged')::bigint;
+  INTO may_have_new_keys USING (source -> 'updated')::bigint, (comparison -> 'staged')::bigint;
   IF is_traced OR may_have_new_keys OR (source -> 'inserted')::bigint > 0 THEN
     CALL pgherd_rescue.plan_added_rows(source, scratch, is_traced);
   END IF;
   EXECUTE format($q$UPDATE %s SET pgherd_state = 'Insert', pgherd_blocker = $1 WHERE pgherd_state = 'Taken'$q$, plan) USING pgherd_rescue.describe_taken();
   -- If the numbers don't add up, others may have inserted the rows that look added, and the accident has only updated them.
-  IF is_contested AND is_traced AND NOT (source -> 'isEmptied')::bool AND (survey -> 'appeared')::bigint - (survey -> 'vanished')::bigint
+  IF is_contested AND is_traced AND NOT (source -> 'isEmptied')::bool AND (comparison -> 'appeared')::bigint - (comparison -> 'vanished')::bigint
     > (source -> 'inserted')::bigint - (source -> 'deleted')::bigint - (source -> 'moved')::bigint
   THEN
     EXECUTE format($q$UPDATE %s SET pgherd_state = 'Contested' WHERE pgherd_state IN ('Added', 'Remove')$q$, plan);
   END IF;
   EXECUTE format('ANALYZE %s', plan);
   CALL pgherd_rescue.forget_repaired(source);
-  survey := survey || jsonb_build_object(
+  comparison := comparison || jsonb_build_object(
     'isTraced', is_traced, 'removedEarlier', pgherd_rescue.count_removed(source), 'danglingNumbers', pgherd_rescue.list_dangling_numbers(source),
     'hasNaturalKey', pgherd_rescue.has_natural_key(source), 'rewritten', pgherd_rescue.count_rewritten(source)
   );
   EXECUTE format('TRUNCATE %s, %s; ANALYZE %s', stage, later, plan);
-  RETURN survey;
+  RETURN comparison;
 END $$;
 
 -- Counts the rows of the plan. `Tally` in verdict.rs explains the answer.

@@ -22,7 +22,7 @@ END $$;
 CALL pgherd_rescue.create_scratch('pg_temp.pairs', 'past tid, later tid, is_own bool, is_shared bool, differs bool');
 
 -- The stage lacks the rows that others have deleted. `others` has the digests of those that they have updated. If the accident's
--- updates are all found without those rows, only the others have written them. `Survey` in verdict.rs explains the answer.
+-- updates are all found without those rows, only the others have written them. `TableComparison` in verdict.rs explains the answer.
 CREATE FUNCTION pgherd_rescue.separate(source jsonb) RETURNS jsonb LANGUAGE plpgsql AS $$
 DECLARE
   stage text := pgherd_rescue.name_stage(source);

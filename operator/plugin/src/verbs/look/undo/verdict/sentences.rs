@@ -1,16 +1,22 @@
 //! The sentences about the rows that an undo leaves, and about the later writes that it may reverse. Pure.
 
-use super::{Conflict, Damage, Method, State, Survey, Tally};
+use super::{Conflict, Damage, Method, State, TableComparison, Tally};
 use crate::verbs::look::{count_rows, undo::record::History};
 
 /// The WAL shows later writes that the rows can't reveal, so the `inserted` and `merged` rows may reverse some of them.
-pub(super) fn list_doubts(table: &str, damage: Damage, survey: &Survey, inserted: i64, merged: i64) -> Vec<String> {
+pub(super) fn list_doubts(
+    table: &str,
+    damage: Damage,
+    comparison: &TableComparison,
+    inserted: i64,
+    merged: i64,
+) -> Vec<String> {
     let mut doubts = Vec::new();
     if inserted > 0 && damage.is_truncated_later {
         doubts
             .push(format!("{table} was truncated again later, which would also have removed the rows that come back."));
     }
-    if inserted > 0 && damage.had_short_lived_rows && survey.has_natural_key {
+    if inserted > 0 && damage.had_short_lived_rows && comparison.has_natural_key {
         doubts.push(format!(
             "Since the accident, rows may have been inserted into {table} and deleted again. If one of them had the key of \
              a row that comes back, that row was deleted on purpose."
@@ -21,11 +27,11 @@ pub(super) fn list_doubts(table: &str, damage: Damage, survey: &Survey, inserted
             "An earlier undo has left no record, so the merge may reverse later writes to rows of {table} that were repaired already. \
              Check the rows that are saved as \"before the merge\"."
         ));
-    } else if merged > 0 && survey.rewritten > 0 {
+    } else if merged > 0 && comparison.rewritten > 0 {
         doubts.push(format!(
             "Somebody has written the accident's values again to {} of {table}, perhaps on purpose, and the merge reverts them. \
              Check the rows that are saved as \"before the merge\".",
-            count_rows(survey.rewritten)
+            count_rows(comparison.rewritten)
         ));
     }
     doubts

@@ -46,7 +46,7 @@ pub struct Archiver<'a> {
 
 /// What is known of one place.
 #[derive(Debug, Default)]
-pub struct Survey {
+pub struct InventoryCache {
     backups: KnownBackups,
     segments: KnownSegments,
     /// The history files that the inventory has read, and the oldest timeline that was of interest then.
@@ -54,7 +54,7 @@ pub struct Survey {
     inventory: Inventory,
 }
 
-impl Survey {
+impl InventoryCache {
     /// Judges a place once, by a listing of its WAL that the caller has made. The window leaves out the `damaged` backups, which have
     /// failed a test restore.
     pub(crate) async fn judge_listed(
@@ -64,12 +64,12 @@ impl Survey {
         listing: &WalListing,
         damaged: BTreeSet<String>,
     ) -> Result<Judgement, ProofError> {
-        let (place, mut survey) = (Place { store, location }, Self::default());
-        survey.update_backups(place).await?;
+        let (place, mut cache) = (Place { store, location }, Self::default());
+        cache.update_backups(place).await?;
         let segments = KnownSegments::adopt(place, listing).await.map_err(WalError::Store)?;
-        survey.inventory.replace_segments(segments.readable(segment_bytes));
-        let exceptions = Exceptions { damaged, ..survey.observe_exceptions(place).await? };
-        Ok(judge_with(&survey.inventory, &exceptions, history, archived))
+        cache.inventory.replace_segments(segments.readable(segment_bytes));
+        let exceptions = Exceptions { damaged, ..cache.observe_exceptions(place).await? };
+        Ok(judge_with(&cache.inventory, &exceptions, history, archived))
     }
 
     /// Looks at the place and judges it. After a call that failed or was cancelled, the next one continues its listing.

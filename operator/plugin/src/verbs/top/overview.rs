@@ -101,7 +101,7 @@ pub(super) struct Mark {
     pub text: String,
 }
 
-pub(super) struct Survey<'a> {
+pub(super) struct LoadOverview<'a> {
     pub cluster: &'a Cluster,
     pub period: Period,
     /// Those that have answered.
@@ -115,7 +115,7 @@ pub(super) struct Survey<'a> {
     pub notes: Vec<String>,
 }
 
-impl<'a> Survey<'a> {
+impl<'a> LoadOverview<'a> {
     pub(super) fn new(cluster: &'a Cluster, period: Period, answers: Vec<(String, Answer)>, now: &Zoned) -> Self {
         let (mut instances, mut notes) = (Vec::new(), Vec::new());
         let created_ms = cluster.created_at().map_or(0, Timestamp::as_millisecond);

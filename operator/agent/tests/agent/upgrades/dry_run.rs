@@ -42,7 +42,7 @@ async fn a_schema_that_does_not_load_is_refused_with_the_error_and_its_hint() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn the_realistic_fixture_is_rehearsed_and_upgraded_although_its_database_sets_a_role() {
+async fn the_realistic_fixture_passes_the_dry_run_and_is_upgraded_although_its_database_sets_a_role() {
     let (cluster, primary, upgrade) = prepare().await;
     realistic::load(&primary.clients()).await.unwrap();
     primary.psql("app", "CREATE TABLE log ()").await;
@@ -57,24 +57,24 @@ async fn the_realistic_fixture_is_rehearsed_and_upgraded_although_its_database_s
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn the_rehearsal_gives_way_to_a_client_that_needs_a_lock() {
+async fn the_dry_run_gives_way_to_a_client_that_needs_a_lock() {
     let (cluster, primary, upgrade) = prepare().await;
     primary.psql("app", r"SELECT format('CREATE TABLE t%s (id int)', n) FROM generate_series(1, 2000) n \gexec").await;
     check_beside(&primary, &upgrade, "TRUNCATE public.t1").await.unwrap();
     let (primary, warnings) = complete(&cluster, primary, &upgrade).await;
-    assert!(warnings.contains("not rehearsed, because a client waited"), "{warnings}");
+    assert!(warnings.contains("no dry run, because a client waited"), "{warnings}");
     primary.terminate().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn twenty_thousand_tables_are_upgraded_without_a_rehearsal() {
+async fn twenty_thousand_tables_are_upgraded_without_a_dry_run() {
     let (cluster, primary, upgrade) = prepare().await;
     let create = r"SET synchronous_commit = off; SELECT format('CREATE TABLE t%s ()', n) FROM generate_series(1, 20000) n \gexec";
     primary.psql("app", create).await;
     check_beside(&primary, &upgrade, "INSERT INTO public.t1 DEFAULT VALUES").await.unwrap();
     let (primary, warnings) = complete(&cluster, primary, &upgrade).await;
-    assert!(warnings.contains("not rehearsed") && warnings.contains("max_locks_per_transaction"), "{warnings}");
+    assert!(warnings.contains("no dry run") && warnings.contains("max_locks_per_transaction"), "{warnings}");
     assert_eq!(primary.psql("app", "SELECT count(*) FROM pg_tables WHERE schemaname = 'public'").await, "20000");
     primary.terminate().await;
 }
@@ -85,7 +85,7 @@ fn read_skip_note(upgrade: &Upgrade) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn a_rehearsal_that_grows_gives_way_and_is_not_repeated() {
+async fn a_dry_run_that_grows_gives_way_and_is_not_repeated() {
     let (_cluster, primary, upgrade) = prepare().await;
     upgrade.check(Some(160 << 20)).await.unwrap();
     assert_eq!(read_skip_note(&upgrade), "", "an ordinary schema fits");
@@ -101,13 +101,13 @@ async fn a_rehearsal_that_grows_gives_way_and_is_not_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn roles_that_are_created_during_the_rehearsal_refuse_no_upgrade() {
+async fn roles_that_are_created_during_the_dry_run_refuse_no_upgrade() {
     let (_cluster, primary, upgrade) = prepare().await;
     primary.psql("app", "CREATE TABLE t ()").await;
     let grant =
         "DO $$ BEGIN EXECUTE format('CREATE ROLE v%s; GRANT SELECT ON public.t TO v%1$s', txid_current()); END $$";
     check_beside(&primary, &upgrade, grant).await.unwrap();
-    assert!(read_skip_note(&upgrade).contains("not rehearsed"), "{}", read_skip_note(&upgrade));
+    assert!(read_skip_note(&upgrade).contains("no dry run"), "{}", read_skip_note(&upgrade));
     primary.terminate().await;
 }
 

@@ -1,4 +1,4 @@
-//! Observes what the proofs rest on: the streams of changes, and a stamp for each table. It reads only the catalogs.
+//! Observes the baseline of the proofs: the streams of changes, and a stamp for each table. It reads only the catalogs.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use crate::{
         },
     },
     postgres::sql::{Session, SqlError},
-    state::migration::proofs::{Ground, Stamp},
+    state::migration::proofs::{Baseline, Stamp},
 };
 
 /// The worker starts again after each change of its subscription.
@@ -27,8 +27,8 @@ struct Described {
     is_subscribed: bool,
 }
 
-pub(crate) async fn observe(pair: Pair<'_>) -> Result<Ground, SqlError> {
-    let mut ground = Ground { streams: observe_streams(pair).await?, ..Ground::default() };
+pub(crate) async fn observe(pair: Pair<'_>) -> Result<Baseline, SqlError> {
+    let mut baseline = Baseline { streams: observe_streams(pair).await?, ..Baseline::default() };
     for ((database, own), (_, source)) in pair.ours.databases.iter().zip(&pair.theirs.databases) {
         let (there, here) = tokio::try_join!(describe(source), describe(own))?;
         // A failback needs only its stream, so it asks nothing about the source's clients.
@@ -43,13 +43,15 @@ pub(crate) async fn observe(pair: Pair<'_>) -> Result<Ground, SqlError> {
             match there.get(name).zip(here.get(name)).filter(|_| is_sent) {
                 Some((there, here)) => {
                     let writes = writes.get(&here.oid).copied().unwrap_or_default();
-                    ground.tables.insert(key, Stamp { definitions: [there.stamp.clone(), here.stamp.clone()], writes });
+                    baseline
+                        .tables
+                        .insert(key, Stamp { definitions: [there.stamp.clone(), here.stamp.clone()], writes });
                 }
-                None => ground.unsent.push(key),
+                None => baseline.unsent.push(key),
             }
         }
     }
-    Ok(ground)
+    Ok(baseline)
 }
 
 /// Names the processes that send and apply the changes of all databases. None while one of them is missing.
@@ -71,7 +73,7 @@ pub(crate) async fn observe_streams(pair: Pair<'_>) -> Result<Option<String>, Sq
 
 async fn describe(session: &Session) -> Result<BTreeMap<String, Described>, SqlError> {
     session.execute("SET jit = off").await?;
-    let rows = session.query(&include_str!("ground.sql").replace(":tables", TABLES), &[]).await?;
+    let rows = session.query(&include_str!("baseline.sql").replace(":tables", TABLES), &[]).await?;
     let read = |row: &tokio_postgres::Row| {
         let table =
             Described { oid: row.get(2), stamp: row.get(3), is_published: row.get(4), is_subscribed: row.get(5) };

@@ -19,7 +19,7 @@ const WORKERS: &str = "SELECT format('the background worker \"%s\"', backend_typ
       WHERE is_enabled AND name <> 'pgherd_migration' AND database = ANY ($1) ORDER BY 1";
 
 /// One finding for each kind of them on the server that takes the writes.
-pub(crate) async fn survey(leader: &Side, accepted: &[String]) -> Result<Findings, SqlError> {
+pub(crate) async fn inspect(leader: &Side, accepted: &[String]) -> Result<Findings, SqlError> {
     let mut found = Findings::of(Severity::Blocker, describe_clients(leader, accepted).await?);
     let clients = leader.admin.query(CLIENTS, &[&leader.names()]).await?;
     let passing = clients.iter().filter(|row| row.get(1) && accepted.contains(&row.get(0))).map(|row| row.get(2));

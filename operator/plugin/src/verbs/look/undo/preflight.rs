@@ -10,7 +10,7 @@ use crate::{
 };
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Survey {
+pub(crate) struct LoadPreflight {
     /// The size of the database in the copy.
     pub bytes: i64,
     /// Sentences about what the copy has, and the new database won't have.
@@ -19,7 +19,7 @@ pub(crate) struct Survey {
     pub notes: Vec<String>,
 }
 
-/// The answer of `survey.sql`. Each list has names.
+/// The answer of `preflight.sql`. Each list has names.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Found {
@@ -35,10 +35,10 @@ struct Found {
     invalid_indexes: Vec<String>,
 }
 
-impl Survey {
+impl LoadPreflight {
     pub(crate) async fn observe(rescue: &Rescue<'_, impl Server>, database: &str) -> Result<Self> {
         await_indexes(rescue.from, database, rescue.progress).await?;
-        let found: Found = ask(rescue.from, database, include_str!("survey.sql"), &[]).await?;
+        let found: Found = ask(rescue.from, database, include_str!("preflight.sql"), &[]).await?;
         let unlogged = found.unlogged.iter().map(|table| describe_loss(table, UNLOGGED));
         let of_extensions = found.of_extensions.iter().map(|table| describe_loss(table, OF_EXTENSION));
         let subscriptions =

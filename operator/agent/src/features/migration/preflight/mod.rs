@@ -1,5 +1,5 @@
 //! Reads both servers, and lists what blocks the migration and what the user should know. [`blockers`] does so before the first copy, and
-//! [`survey`] from then on.
+//! [`inspect`] from then on.
 
 pub(super) mod admission;
 pub(super) mod blockers;
@@ -38,10 +38,10 @@ pub(crate) enum Moment {
 }
 
 /// All findings, for the status. A failure is one of them, because it must not hide which server takes the writes.
-pub(super) async fn survey(pair: Pair<'_>, memory: &mut MigrationMemory) -> Findings {
-    let clients = survey_clients(pair, Moment::Watching, memory).await;
+pub(super) async fn inspect(pair: Pair<'_>, memory: &mut MigrationMemory) -> Findings {
+    let clients = check_clients(pair, Moment::Watching, memory).await;
     // It comes before the comparison of roles and settings, because it brings some of them over.
-    let schemas = survey_schemas(pair, &mut memory.survey).await;
+    let schemas = check_schemas(pair, &mut memory.preflight).await;
     let servers = differences::compare_servers(pair.plan, pair.theirs, pair.ours).await;
     let remarks = |sentences| Findings::of(Severity::Remark, sentences);
     let describe =
@@ -57,27 +57,27 @@ pub(super) async fn before_move<'a>(
 ) -> Result<(Findings, Option<Checked<'a>>), MigrationError> {
     let (mut found, mut schemas) = (Findings::default(), None);
     if !pair.we_lead {
-        memory.survey = None;
+        memory.preflight = None;
         found.extend(catch_up(pair, Moment::BeforeMove).await?);
         let (drifted, checked) = drift::check(pair).await?;
         found.extend(drifted);
-        found.extend(left_behind::survey(pair).await?);
+        found.extend(left_behind::inspect(pair).await?);
         schemas = Some(checked);
     }
-    found.extend(survey_clients(pair, Moment::BeforeMove, memory).await?);
+    found.extend(check_clients(pair, Moment::BeforeMove, memory).await?);
     Ok((Findings::of(Severity::Blocker, found.list(Severity::Blocker)), schemas))
 }
 
 /// Whether clients can be kept out of the leader, can work on the follower, and can go back.
-async fn survey_clients(
+async fn check_clients(
     pair: Pair<'_>,
     moment: Moment,
     memory: &mut MigrationMemory,
 ) -> Result<Findings, MigrationError> {
     let plan = pair.plan;
-    let mut found = writers::survey(pair.leader(), &plan.options().accepted_superusers).await?;
+    let mut found = writers::inspect(pair.leader(), &plan.options().accepted_superusers).await?;
     if !pair.we_lead {
-        found.extend(admission::survey(plan, [pair.theirs, pair.ours], moment).await?);
+        found.extend(admission::inspect(plan, [pair.theirs, pair.ours], moment).await?);
         // The cutover waits only for a failback that the user has asked for.
         let severity = if plan.options().failback.is_some() { Severity::Blocker } else { Severity::Remark };
         if severity == Severity::Blocker && moment == Moment::BeforeMove {
@@ -89,7 +89,7 @@ async fn survey_clients(
 }
 
 /// The findings that need a look at all tables, or into all databases.
-async fn survey_schemas(pair: Pair<'_>, memory: &mut Option<Remembered<Findings>>) -> Result<Findings, MigrationError> {
+async fn check_schemas(pair: Pair<'_>, memory: &mut Option<Remembered<Findings>>) -> Result<Findings, MigrationError> {
     // A database that stays behind is a blocker only until the user names those that move.
     let question = format!("{} {:?} {}", pair.we_lead, pair.plan.request.databases, pair.plan.name_question());
     if let Some(known) = memory.as_ref().and_then(|known| known.recall(&question)) {
@@ -98,7 +98,7 @@ async fn survey_schemas(pair: Pair<'_>, memory: &mut Option<Remembered<Findings>
     let is_following = !pair.we_lead && pair.theirs.is_open().await? == Some(true) && pair.ours.follows().await?;
     let mut found = if is_following { catch_up(pair, Moment::Watching).await? } else { Findings::default() };
     let began = Instant::now();
-    found.extend(left_behind::survey(pair).await?);
+    found.extend(left_behind::inspect(pair).await?);
     let (remarks, are_equal) = differences::compare_schemas(pair.plan, pair.theirs, pair.ours).await?;
     // That check locks each table for a moment.
     if is_following && !are_equal {

@@ -20,7 +20,7 @@ const UNREADABLE: &str = " (not readable)";
 const OF_VENDOR: &str = " (only tables of superusers)";
 
 /// A database with tables blocks the move, unless the user has chosen the databases by name.
-pub(crate) async fn survey(pair: Pair<'_>) -> Result<Findings, SqlError> {
+pub(crate) async fn inspect(pair: Pair<'_>) -> Result<Findings, SqlError> {
     let behind = list_left_behind(&pair.plan.source, &pair.theirs.admin, &pair.theirs.names()).await?;
     let is_unasked = !pair.we_lead && pair.plan.request.databases.is_empty();
     let (blocking, others): (Vec<_>, Vec<_>) =

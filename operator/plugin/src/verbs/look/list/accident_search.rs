@@ -39,7 +39,7 @@ pub(crate) async fn find_accident(
         Ok(surroundings) => Coverage::Known(surroundings),
         Err(error) => Coverage::Unknown(format!("the search has not listed the small transactions ({error})")),
     };
-    Ok(accident.survey(&list.losses, &coverage, call.neighbours))
+    Ok(accident.with_neighbours(&list.losses, &coverage, call.neighbours))
 }
 
 fn describe_unknown_id(id: EntrySpan, times: &str) -> Error {

@@ -18,7 +18,7 @@ use crate::{
         },
     },
     postgres::sql::{Session, SqlError},
-    state::migration::{Job, Rehearsal, RehearsalMemory, Remembered},
+    state::migration::{CutoverDryRun, DryRunMemory, Job, Remembered},
 };
 
 /// Without an order, it runs for at most one part in so many of the time.
@@ -39,15 +39,15 @@ struct Work {
 }
 
 /// None while it runs. With an order to move, the result is a recent one. Otherwise the last one stands while the next one is made.
-pub(crate) async fn rehearse(
+pub(crate) async fn perform_dry_run(
     pair: Pair<'_>,
     choice: Choice,
     is_ordered: bool,
-    memory: &mut RehearsalMemory,
-) -> Result<Option<Rehearsal>, SqlError> {
+    memory: &mut DryRunMemory,
+) -> Result<Option<CutoverDryRun>, SqlError> {
     let question = format!("{} {is_ordered} {}", pair.we_lead, pair.plan.name_question());
     if memory.question != question {
-        *memory = RehearsalMemory { question, ..RehearsalMemory::default() };
+        *memory = DryRunMemory { question, ..DryRunMemory::default() };
     }
     let is_fresh = memory.last.as_ref().is_some_and(|last| last.recall("").is_some());
     if !is_fresh && memory.job.is_none() {
@@ -62,13 +62,13 @@ pub(crate) async fn rehearse(
         memory.job = Some(Job::start(async move { work.run().await.map_err(|error| describe_chain(&error)) }));
     }
     if let Some((outcome, taken)) = Job::finish(&mut memory.job).await {
-        let refuse = |why| Rehearsal {
-            blockers: vec![format!("writes can't move, because the rehearsal has failed: {why}")],
-            ..Rehearsal::default()
+        let refuse = |why| CutoverDryRun {
+            blockers: vec![format!("writes can't move, because the dry run has failed: {why}")],
+            ..CutoverDryRun::default()
         };
-        let rehearsal = outcome.unwrap_or_else(refuse);
+        let dry_run = outcome.unwrap_or_else(refuse);
         let lasts = if is_ordered { FRESH + 2 * taken } else { SHORTEST_REST.max(taken * REST_FACTOR) };
-        memory.last = Some(Remembered::new(String::new(), rehearsal, lasts));
+        memory.last = Some(Remembered::new(String::new(), dry_run, lasts));
     }
     let last = memory.last.as_ref().map(|last| last.answer.clone());
     // A blocker stays in the status until it is seen to be gone.
@@ -76,14 +76,14 @@ pub(crate) async fn rehearse(
 }
 
 impl Work {
-    async fn run(self) -> Result<Rehearsal, MigrationError> {
+    async fn run(self) -> Result<CutoverDryRun, MigrationError> {
         for link in &self.links {
             sequences::copy(&link.leader, &link.follower, &sequences::read(&link.follower).await?).await?;
         }
-        let mut rehearsal = self.measure().await?;
+        let mut dry_run = self.measure().await?;
         // The first pass may have had more to send than the pause will.
-        if rehearsal.pause >= self.limit {
-            rehearsal = self.measure().await?;
+        if dry_run.pause >= self.limit {
+            dry_run = self.measure().await?;
         }
         let mut unfilled = Vec::new();
         for (link, own) in self.links.iter().zip(&self.viewers) {
@@ -96,14 +96,14 @@ impl Work {
         }
         let what = "writes can't move, because these materialized views could not be filled (correct that, or list them in \
             spec.migration.leaveOut.rows)";
-        tell(&mut rehearsal.blockers, what, &unfilled);
-        Ok(rehearsal)
+        tell(&mut dry_run.blockers, what, &unfilled);
+        Ok(dry_run)
     }
 
-    async fn measure(&self) -> Result<Rehearsal, MigrationError> {
+    async fn measure(&self) -> Result<CutoverDryRun, MigrationError> {
         let began = Instant::now();
-        let parts = final_sync::copy(&self.links, &self.choice, Occasion::Rehearsal).await?;
-        Ok(Rehearsal { blockers: Vec::new(), pause: began.elapsed(), parts })
+        let parts = final_sync::copy(&self.links, &self.choice, Occasion::DryRun).await?;
+        Ok(CutoverDryRun { blockers: Vec::new(), pause: began.elapsed(), parts })
     }
 
     async fn refresh_views(&self, link: &Link, own: &Session) -> Result<(), MigrationError> {

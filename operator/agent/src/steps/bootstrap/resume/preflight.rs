@@ -36,7 +36,7 @@ pub(super) struct Estate {
 }
 
 /// None if the cluster may start empty. It passes over what earlier attempts of this agent could not restore.
-pub(super) async fn survey(
+pub(super) async fn run_preflight(
     folder: &ClusterFolder,
     uid: &str,
     settings: &ResumeConfig,

@@ -20,11 +20,11 @@ use crate::{
 };
 
 /// It is for the time in which this cluster follows.
-pub(crate) async fn survey(plan: &Plan<'_>, sides: [&Side; 2], moment: Moment) -> Result<Findings, MigrationError> {
+pub(crate) async fn inspect(plan: &Plan<'_>, sides: [&Side; 2], moment: Moment) -> Result<Findings, MigrationError> {
     let [theirs, ours] = sides;
     let (left_out, needed): (Vec<Client>, Vec<Client>) =
         clients::observe(plan, sides).await?.into_iter().partition(|client| client.is_left_out);
-    let mut found = survey_login(plan, theirs, moment).await?;
+    let mut found = check_login(plan, theirs, moment).await?;
     let mut lockouts = check(plan, sides, &needed).await?;
     if lockouts.has_certain() {
         // The role may be newer than the first copy, or have changed since. The move would bring that over too.
@@ -53,7 +53,7 @@ async fn check(plan: &Plan<'_>, sides: [&Side; 2], clients: &[Client]) -> Result
 }
 
 /// What the migration's own login lacks for the move.
-async fn survey_login(plan: &Plan<'_>, theirs: &Side, moment: Moment) -> Result<Findings, MigrationError> {
+async fn check_login(plan: &Plan<'_>, theirs: &Side, moment: Moment) -> Result<Findings, MigrationError> {
     let mut blockers = Vec::new();
     if theirs.is_hosted && moment == Moment::BeforeMove {
         // A right may have been revoked since the copy, and without `pg_monitor` no client would be seen.

@@ -1,4 +1,4 @@
--- Says what a load of this whole database can't bring back as it is, and changes nothing. survey.rs explains the answer.
+-- Says what a load of this whole database can't bring back as it is, and changes nothing. preflight.rs explains the answer.
 SELECT jsonb_build_object(
   'bytes', pg_database_size(current_database()),
   'subscriptions', ARRAY(SELECT subname FROM pg_subscription JOIN pg_database d ON d.oid = subdbid WHERE datname = current_database() ORDER BY 1),

@@ -19,7 +19,7 @@ use crate::{
 struct Scene {
     fake: FakeStore,
     store: ObjectStore,
-    survey: Survey,
+    cache: InventoryCache,
     end: u64,
 }
 
@@ -34,7 +34,7 @@ impl Scene {
         for (index, segment) in backups.into_iter().enumerate() {
             hold_backup(&fake, &format!("b{index}"), 1, segment).await;
         }
-        let scene = Self { store: fake.connect().await, fake, survey: Survey::default(), end };
+        let scene = Self { store: fake.connect().await, fake, cache: InventoryCache::default(), end };
         scene.fake.hold(scene.keys(3..end));
         scene
     }
@@ -47,7 +47,7 @@ impl Scene {
     async fn look(&mut self) -> Judgement {
         let history = TimelineHistory::root(TimelineId(1));
         let archiver = Archiver { history: &history, archived: Lsn(self.end * SEGMENT), segment_bytes: SEGMENT };
-        self.survey.judge(&self.store, &self.fake.location(), archiver).await.unwrap()
+        self.cache.judge(&self.store, &self.fake.location(), archiver).await.unwrap()
     }
 
     /// A later look. It leaves room for the three requests that the agent adds: for the owner, the histories and an earlier database.
@@ -124,17 +124,17 @@ async fn a_listing_that_was_cancelled_is_continued() {
     let mut scene = Scene::new(10_003, [3]).await;
     let (history, location) = (TimelineHistory::root(TimelineId(1)), scene.fake.location());
     let archiver = Archiver { history: &history, archived: Lsn(scene.end * SEGMENT), segment_bytes: SEGMENT };
-    let mut first = Box::pin(scene.survey.judge(&scene.store, &location, archiver));
+    let mut first = Box::pin(scene.cache.judge(&scene.store, &location, archiver));
     while scene.fake.listings() < 10 {
         assert!(futures::poll!(&mut first).is_pending());
         tokio::task::yield_now().await;
     }
     drop(first);
-    assert!(scene.survey.progress().is_some_and(|progress| progress > 0));
+    assert!(scene.cache.progress().is_some_and(|progress| progress > 0));
     let before = scene.fake.listings();
     assert_eq!(scene.verdicts().await, [BackupVerdict::Recovers]);
     assert!(scene.fake.listings() - before < 10, "{} listings", scene.fake.listings() - before);
-    assert_eq!(scene.survey.progress(), None);
+    assert_eq!(scene.cache.progress(), None);
 }
 
 #[tokio::test]

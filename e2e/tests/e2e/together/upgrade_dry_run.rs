@@ -1,4 +1,4 @@
-//! The realistic fixture goes from PostgreSQL 15 to 17. A schema that does not load is refused, and it fails if no rehearsal is possible.
+//! The realistic fixture goes from PostgreSQL 15 to 17. A schema that does not load is refused, and it fails if no dry run is possible.
 
 use pgherd_e2e::{
     Result,
@@ -24,7 +24,7 @@ const FEW_LOCKS: &str = "  postgresql: {parameters: {max_connections: 20, max_lo
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn the_fixture_is_upgraded_after_a_refusal_and_a_failure() -> Result<()> {
-    in_namespace("e2e-rehearsal", async |client, namespace| {
+    in_namespace("e2e-dry-run", async |client, namespace| {
         apply(namespace, &manifests::cluster("c", 2, FEW_LOCKS).replace(&manifests::version(), "version: 15")).await?;
         let cluster = Cluster::new(client, namespace, "c");
         let before = cluster.wait_ready(2).await?;
@@ -42,7 +42,7 @@ async fn the_fixture_is_upgraded_after_a_refusal_and_a_failure() -> Result<()> {
         claim(why.contains("shop.public.session"), || why.clone())?;
         run_command(&cluster, &command).await?;
         let why = wait_phase(&cluster, 17, "Failed").await?.message.unwrap_or_default();
-        claim(["has failed", "HINT", "not rehearsed"].iter().all(|part| why.contains(part)), || why.clone())?;
+        claim(["has failed", "HINT", "no dry run"].iter().all(|part| why.contains(part)), || why.clone())?;
         let failover = cluster.wait_ready(2).await?.last_failover;
         println!("{why}\n{failover:?}");
         claim(failover.as_ref().is_none_or(|it| it.reason.contains("upgrade")), || format!("{failover:?}"))?;
@@ -50,7 +50,7 @@ async fn the_fixture_is_upgraded_after_a_refusal_and_a_failure() -> Result<()> {
         run("DROP TABLE c; DROP SCHEMA many CASCADE").await?;
         kubectl(namespace, &["annotate", "pgc/c", "pgherd.dev/upgrade=retry"]).await?;
         let done = wait_phase(&cluster, 17, "Completed").await?;
-        let has_failures = |it: &str| it.contains("failed") || it.contains("not rehearsed");
+        let has_failures = |it: &str| it.contains("failed") || it.contains("no dry run");
         claim(!done.message.as_deref().is_some_and(has_failures), || format!("{done:?}"))?;
         cluster.wait_ready(2).await?;
         fixture.check_upgraded(namespace, &cluster.primary().await?).await
@@ -96,7 +96,7 @@ async fn a_single_instance_keeps_its_unlogged_rows_and_with_replicas_their_loss_
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn a_rehearsal_that_outgrows_the_pod_ends_before_a_client_does() -> Result<()> {
+async fn a_dry_run_that_outgrows_the_pod_ends_before_a_client_does() -> Result<()> {
     in_namespace("e2e-large-objects", async |client, namespace| {
         let more = "  resources: {limits: {memory: 256Mi}}\n";
         apply(namespace, &manifests::cluster("c", 1, more).replace(&manifests::version(), "version: 15")).await?;
@@ -106,9 +106,9 @@ async fn a_rehearsal_that_outgrows_the_pod_ends_before_a_client_does() -> Result
         let create = "INSERT INTO pg_largeobject_metadata SELECT n, 10, NULL FROM generate_series(100000, 1600000) n";
         psql(namespace, "c-0", "app", create).await?;
         cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
-        let why = until("the rehearsal to give way", TIMEOUT, async || {
+        let why = until("the dry run to give way", TIMEOUT, async || {
             let message = cluster.status().await?.upgrade.and_then(|upgrade| upgrade.message).unwrap_or_default();
-            Ok(if message.contains("not rehearsed") { Polled::Done(message) } else { Polled::NotYet(message) })
+            Ok(if message.contains("no dry run") { Polled::Done(message) } else { Polled::NotYet(message) })
         })
         .await?;
         claim(why.contains("too much of the instance's memory"), || why.clone())?;

@@ -46,7 +46,7 @@ const FREE_LOCKS: &str = "SELECT current_setting('max_locks_per_transaction')::i
 const WAITING: &str = "SELECT FROM pg_stat_get_backend_idset() id, unnest(CASE WHEN pg_stat_get_backend_wait_event_type(id) = 'Lock' \
     THEN pg_blocking_pids(pg_stat_get_backend_pid(id)) END) blocker, pg_stat_get_activity(blocker) dump WHERE dump.application_name = $1";
 
-/// Why a rehearsal has not passed.
+/// Why a dry run has not passed.
 pub(super) enum Outcome {
     /// With the sentence for the user, and with PostgreSQL's own error.
     Refused {
@@ -64,7 +64,7 @@ impl<E: std::error::Error + 'static> From<E> for Outcome {
     }
 }
 
-struct Rehearsal<'a> {
+struct UpgradeDryRun<'a> {
     next: &'a PrivateServer<'a>,
     /// The folder and the port of the serving server's socket.
     live: (&'a Path, u16),
@@ -75,7 +75,7 @@ struct Rehearsal<'a> {
 ///
 /// # Errors
 /// If `next` can't be stopped.
-pub(super) async fn rehearse(
+pub(super) async fn perform_dry_run(
     data: &Path,
     next: &PrivateServer<'_>,
     spare_memory: Option<u64>,
@@ -97,9 +97,9 @@ async fn start_and_load(data: &Path, next: &PrivateServer<'_>, spare_memory: Opt
     let sockets = sockets.as_path();
     let connect = async |database: &str| Session::connect(sockets, port, database, TIMEOUT).await;
     let size = Size::observe(&connect).await?;
-    let rehearsal = Rehearsal { next, live: (sockets, port), watcher: connect("postgres").await? };
+    let dry_run = UpgradeDryRun { next, live: (sockets, port), watcher: connect("postgres").await? };
     let wal_bytes = 4 * observe_segment_bytes(data).unwrap_or_default().max(16 << 20);
-    let free_locks = rehearsal
+    let free_locks = dry_run
         .watcher
         .query(FREE_LOCKS, &[])
         .await?
@@ -114,12 +114,12 @@ async fn start_and_load(data: &Path, next: &PrivateServer<'_>, spare_memory: Opt
     next.start(&format!("-b {options} {}", size.render_lock_option(observe_major(next.data)))).await?;
     let spare = Spare { folder: next.folder.to_owned(), next: next.data.to_owned(), memory: spare_memory, room };
     tokio::select! {
-        loaded = rehearsal.load_all(&size.databases) => loaded,
+        loaded = dry_run.load_all(&size.databases) => loaded,
         shortage = spare.await_shortage() => Err(Outcome::GaveWay(shortage)),
     }
 }
 
-/// The rehearsal may take half of the free locks and of the free room. These estimates only save an attempt that is
+/// The dry run may take half of the free locks and of the free room. These estimates only save an attempt that is
 /// hopeless, because a schema has many more kinds of objects than relations.
 fn find_shortage(size: &Size, free_locks: u64, spare_memory: Option<u64>, room: u64) -> Option<&'static str> {
     if 2 * size.most_tables > free_locks {
@@ -133,7 +133,7 @@ fn find_shortage(size: &Size, free_locks: u64, spare_memory: Option<u64>, room: 
     }
 }
 
-impl Rehearsal<'_> {
+impl UpgradeDryRun<'_> {
     async fn load_all(&self, databases: &[String]) -> Result<(), Outcome> {
         // On the volume, because the other folders count as memory.
         let file = self.next.data.join("rehearsal.dump").display().to_string();
@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ordinary_schema_is_rehearsed_unless_locks_memory_or_room_are_short() {
+    fn an_ordinary_schema_gets_a_dry_run_unless_locks_memory_or_room_are_short() {
         let mut size = Size::default();
         (size.most_tables, size.relations) = (500, 2000);
         assert_eq!(find_shortage(&size, 6400, Some(256 << 20), 512 << 20), None);
