@@ -5,7 +5,7 @@ use std::time::Duration;
 use pgherd_e2e::{
     Result,
     cluster::{TIMEOUT, describe},
-    control_plane, loss_order, nodes, operators,
+    control_plane, loss_consent, nodes, operators,
     wait::{Polled, until},
 };
 use serde_json::json;
@@ -16,7 +16,7 @@ use crate::scene::{Scene, claim};
 async fn begin(scene: &Scene) -> Result<()> {
     scene.cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
     if wait_phase(scene, &["Refused", "Upgrading", "Starting", "Completed"]).await? == "Refused" {
-        loss_order::run_command(&scene.cluster, &loss_order::wait_command(&scene.cluster).await?).await?;
+        loss_consent::run_command(&scene.cluster, &loss_consent::wait_command(&scene.cluster).await?).await?;
     }
     wait_phase(scene, &["Upgrading", "Starting", "Completed"]).await.map(drop)
 }

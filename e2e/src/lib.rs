@@ -15,7 +15,7 @@ pub mod engine;
 pub mod jobs;
 pub mod kubectl;
 pub mod ledger;
-pub mod loss_order;
+pub mod loss_consent;
 pub mod migration;
 pub mod moving_in;
 pub mod namespace;

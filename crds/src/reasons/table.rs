@@ -172,7 +172,7 @@ reasons! {
         "start it, and read its log. If you no longer need it, remove `spec.outsideReplica`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#failback";
     ForeignVoter => NeedsYou, "a client has streamed WAL with the name or the slot of an instance, and pgherd has disconnected it",
         "give that client its own `application_name` and slot, or remove `spec.outsideReplica`: `kubectl edit pgc CLUSTER`", "move-by-streaming.md#failback";
-    PromotionPending => Passing, "the standby does not have what `promote` demands yet",
+    PromotionPending => Passing, "the standby does not have what `promote` asks for yet",
         "wait, or change `promote` as the message says: `kubectl edit pgc CLUSTER`", "standby.md#after-a-disaster";
     PromotionRefused => NeedsYou, "the token or the control data in `promote` does not prove that the source has stopped there",
         "set the source's present token or control data, or remove `promote`: `kubectl edit pgc CLUSTER`", "standby.md#when-the-switchover-is-blocked";

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Stops a plain primary under load, promotes a replica, lets the other replica follow, and commits a row that waits for it. Prints the
-# milliseconds from the order to stop until that commit. pg_ctl is not used for these steps, because it looks only ten times a second.
+# milliseconds from the request to stop until that commit. pg_ctl is not used for these steps, because it looks only ten times a second.
 cd "$(mktemp -d /work/floor.XXXXXX)" || exit
 exec 3>&1 >log
 export PGHOST=127.0.0.1 PGUSER=postgres PGDATABASE=postgres

@@ -6,7 +6,7 @@ use pgherd_e2e::{
     Result,
     cluster::TIMEOUT,
     ledger::Verification,
-    loss_order::find_command,
+    loss_consent::find_command,
     postgres::psql,
     replicas::compare_replicas,
     rest::wait_rest,
@@ -89,10 +89,10 @@ impl Trial {
             return Some(json!({"metadata": {"annotations": {keys::UPGRADE: request}}}));
         }
         // The upgrade was taken back after it had served.
-        if let Some((_, order)) = find_command(status).and_then(|command| command.rsplit_once('='))
-            && object.annotations().get(keys::ACCEPT_LOSS).is_none_or(|given| given != order)
+        if let Some((_, consent)) = find_command(status).and_then(|command| command.rsplit_once('='))
+            && object.annotations().get(keys::ACCEPT_LOSS).is_none_or(|given| given != consent)
         {
-            return Some(json!({"metadata": {"annotations": {keys::ACCEPT_LOSS: order}}}));
+            return Some(json!({"metadata": {"annotations": {keys::ACCEPT_LOSS: consent}}}));
         }
         // The upgrade was taken back too late.
         let names_version = |it: &Condition| it.type_ == "Stalled" && it.message.contains("spec.version");

@@ -16,7 +16,7 @@ use tempfile::NamedTempFile;
 use crate::{
     LoadError,
     database::{self, Site},
-    order::{NAME_PREFIX, Order, Report, Request, State},
+    protocol::{NAME_PREFIX, Report, Request, StartRequest, State},
 };
 
 const POLL: Duration = Duration::from_millis(20);
@@ -37,7 +37,7 @@ pub async fn answer(
     fs::create_dir_all(&site.folder)?;
     match request {
         Request::List => list(site),
-        Request::Start(order) => Ok(vec![start(site, &order, launch).await?]),
+        Request::Start(request) => Ok(vec![start(site, &request, launch).await?]),
         Request::Watch { name, wait_ms } => {
             let folder = Folder::new(site, &name)?;
             let has_stopped = || Ok(!folder.observe()?.is_some_and(|report| report.state.is_busy()));
@@ -59,27 +59,31 @@ fn list(site: &Site) -> Result<Vec<Report>, LoadError> {
     Ok(reports)
 }
 
-async fn start(site: &Site, order: &Order, launch: impl Fn(&str) -> io::Result<()>) -> Result<Report, LoadError> {
+async fn start(
+    site: &Site,
+    request: &StartRequest,
+    launch: impl Fn(&str) -> io::Result<()>,
+) -> Result<Report, LoadError> {
     // Two commands must not both find that no load is alive.
     let turn = File::create(site.folder.join("turn"))?;
     turn.lock()?;
-    for earlier in list(site)?.into_iter().filter(|earlier| earlier.wish.database == order.wish.database) {
+    for earlier in list(site)?.into_iter().filter(|earlier| earlier.wanted.database == request.wanted.database) {
         if earlier.state.is_alive() {
             return Ok(earlier);
         }
         Folder::new(site, &earlier.name)?.remove()?;
     }
-    let folder = Folder::new(site, &order.name)?;
+    let folder = Folder::new(site, &request.name)?;
     fs::create_dir(&folder.0)?;
-    folder.write_json("order", order)?;
-    launch(&order.name)?;
+    folder.write_json("order", request)?;
+    launch(&request.name)?;
     await_condition(START_TIMEOUT, || Ok(folder.observe()?.is_some())).await?;
     folder.observe()?.ok_or_else(|| io::Error::other("its process has not started").into())
 }
 
 async fn end(site: &Site, database: Option<&str>) -> Result<Vec<Report>, LoadError> {
     let mut reports = list(site)?;
-    reports.retain(|report| database.is_none_or(|name| name == report.wish.database));
+    reports.retain(|report| database.is_none_or(|name| name == report.wanted.database));
     for report in &reports {
         let folder = Folder::new(site, &report.name)?;
         folder.write("end", b"")?;

@@ -12,7 +12,7 @@ use pgherd_crds::{
 };
 use serde_json::{Value, json};
 
-pub(crate) use self::migration::{MoveOrder, find_answer};
+pub(crate) use self::migration::{CutoverRequest, find_answer};
 use crate::{
     entry_id::{EntryId, Position},
     error::{Error, Result},
@@ -36,21 +36,21 @@ pub(crate) enum Request {
     Demote {
         instances: u32,
     },
-    Promote(Demand),
-    MoveWrites(MoveOrder),
+    Promote(PromotionTarget),
+    MoveWrites(CutoverRequest),
     EndMigration,
 }
 
 /// What a standby must have before it is promoted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Demand {
+pub(crate) enum PromotionTarget {
     Reached(Timestamp),
     DemotionToken(String),
     ControlData(String),
 }
 
-impl Demand {
-    /// Whether the standby's spec has this demand.
+impl PromotionTarget {
+    /// Whether the standby's spec has this promotion target.
     pub(crate) fn is_set(&self, cluster: &Cluster) -> bool {
         let Some(promote) = cluster.promote() else { return false };
         match self {
@@ -117,15 +117,15 @@ impl Request {
                 replace(json!({"spec": {"restore": restore}}), &cluster.json, 2)
             }
             Self::Demote { .. } => json!({"spec": {"retired": true, "instances": 0}}),
-            Self::Promote(demand) => {
-                let (key, value) = match demand {
-                    Demand::Reached(time) => ("reached", time.to_string()),
-                    Demand::DemotionToken(token) => ("handover", token.clone()),
-                    Demand::ControlData(text) => ("controlData", text.clone()),
+            Self::Promote(target) => {
+                let (key, value) = match target {
+                    PromotionTarget::Reached(time) => ("reached", time.to_string()),
+                    PromotionTarget::DemotionToken(token) => ("handover", token.clone()),
+                    PromotionTarget::ControlData(text) => ("controlData", text.clone()),
                 };
                 replace(patch_promote(&json!({key: value})), &cluster.json, 6)
             }
-            Self::MoveWrites(order) => order.build_patch(),
+            Self::MoveWrites(request) => request.build_patch(),
             Self::EndMigration => json!({"spec": {"migration": null}}),
         }
     }
@@ -140,14 +140,14 @@ impl Request {
                 is_asked && answer.is_none_or(|answer| answer.phase == RestorePhase::Refused)
             }
             Self::Demote { .. } => cluster.spec.retired == Some(true) && cluster.status.handover.is_none(),
-            Self::Promote(demand) => {
+            Self::Promote(target) => {
                 let stall = cluster.condition(STALLED, "True").and_then(|stall| Reason::parse(&stall.reason));
                 // A token stays unless it is refused: its source has stopped, and clients wait for this promotion.
-                let may_go = !matches!(demand, Demand::DemotionToken(_))
+                let may_go = !matches!(target, PromotionTarget::DemotionToken(_))
                     || matches!(stall, Some(Reason::PromotionRefused | Reason::InvalidSpec));
-                may_go && demand.is_set(cluster) && cluster.standby().phase == StandbyPhase::Following
+                may_go && target.is_set(cluster) && cluster.standby().phase == StandbyPhase::Following
             }
-            Self::MoveWrites(order) => order.is_open(cluster),
+            Self::MoveWrites(request) => request.is_open(cluster),
             // Nobody can tell how much of the migration is removed already.
             Self::EndMigration => false,
         }
@@ -159,7 +159,7 @@ impl Request {
             Self::Restore { .. } => json!({"spec": {"restore": null}}),
             Self::Demote { instances } => json!({"spec": {"retired": null, "instances": instances}}),
             Self::Promote(_) => patch_promote(&Value::Null),
-            Self::MoveWrites(order) => order.build_withdrawal(),
+            Self::MoveWrites(request) => request.build_withdrawal(),
             Self::EndMigration => json!({}),
         }
     }
@@ -239,22 +239,24 @@ mod tests {
         assert!(demote.is_open(typed(&json!({"spec": {"retired": true}}))));
         assert!(!demote.is_open(typed(&json!({"spec": {"retired": true}, "status": {"handover": "pgherd1-A"}}))));
 
-        let is_open = |demand: &Demand, phase: &str, stall: &str| {
-            let request = Request::Promote(demand.clone());
+        let is_open = |target: &PromotionTarget, phase: &str, stall: &str| {
+            let request = Request::Promote(target.clone());
             let mut cluster = request.build_patch(typed(&Value::Null));
             let conditions = [json!({"type": "Stalled", "status": "True", "reason": stall})];
             cluster["status"] = json!({"standby": {"phase": phase}, "conditions": conditions});
             request.is_open(typed(&cluster))
         };
-        let (time, token) = (Demand::Reached(Timestamp::UNIX_EPOCH), Demand::DemotionToken("pgherd1-A".into()));
+        let (time, token) =
+            (PromotionTarget::Reached(Timestamp::UNIX_EPOCH), PromotionTarget::DemotionToken("pgherd1-A".into()));
         assert!(is_open(&time, "Following", "") && !is_open(&time, "Promoting", ""));
         assert!(is_open(&token, "Following", "PromotionRefused") && !is_open(&token, "Following", ""));
     }
 
     #[test]
     fn a_time_replaces_a_token() {
-        let standby = Request::Promote(Demand::DemotionToken("pgherd1-A".into())).build_patch(typed(&Value::Null));
-        let patch = Request::Promote(Demand::Reached(Timestamp::UNIX_EPOCH)).build_patch(typed(&standby));
+        let standby =
+            Request::Promote(PromotionTarget::DemotionToken("pgherd1-A".into())).build_patch(typed(&Value::Null));
+        let patch = Request::Promote(PromotionTarget::Reached(Timestamp::UNIX_EPOCH)).build_patch(typed(&standby));
         assert_eq!(patch.at(PROMOTE), &json!({"reached": "1970-01-01T00:00:00Z", "handover": null}));
     }
 

@@ -10,7 +10,7 @@ use pgherd_backup::{
     dumps::{DumpError, DumpRecord, DumpWriter, list_dumps, prune_dumps, read_file},
     store::ObjectStore,
 };
-use pgherd_controllers::job_api::verification::{config::DumpOrder, outcome::DumpSummary};
+use pgherd_controllers::job_api::verification::{config::DumpRequest, outcome::DumpSummary};
 use pgherd_core::backup::record::{BackupLocation, ClusterLocation, EncryptionConfig};
 use tokio::io::{AsyncReadExt, duplex};
 use tokio_util::sync::CancellationToken;
@@ -47,8 +47,8 @@ pub(crate) async fn dump(
         parallelism: None,
     };
     let databases = (!databases.is_empty()).then(|| databases.iter().map(|name| (*name).to_owned()).collect());
-    let order = DumpOrder { schedule: "nightly".to_owned(), databases, keep_last: Some(1) };
-    dump_by_restore(store, &trial, &order, CancellationToken::new()).await
+    let request = DumpRequest { schedule: "nightly".to_owned(), databases, keep_last: Some(1) };
+    dump_by_restore(store, &trial, &request, CancellationToken::new()).await
 }
 
 pub(crate) async fn read(

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use crate::{
     control::{CRASHING_IMAGE, MISSING_IMAGE},
     faults::{Fault, Planned, Whom},
-    orders::MISSING_SECRET,
     random::Random,
+    requests::MISSING_SECRET,
     server::SHARED_BUFFERS,
     stateful_set::{DEFAULT_CLASS, MISSING_CLASS},
 };

@@ -169,7 +169,7 @@ fn hide_orderly_end(sent: &mut Value) {
     }
 }
 
-/// The rollout's order, carried out without asking `decide_removal`: a pod that Kubernetes can't run counts as broken, and goes with its
+/// The rollout's request, carried out without asking `decide_removal`: a pod that Kubernetes can't run counts as broken, and goes with its
 /// claims unless it serves as primary or is the only instance.
 pub(crate) async fn replace_unguarded(world: Arc<World>) {
     while !world.is_stopping() {

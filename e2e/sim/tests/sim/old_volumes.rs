@@ -1,5 +1,5 @@
 //! Volumes that go back to an earlier state of any volume of the run, or that are emptied. One rule holds whatever the path is (I20):
-//! every acknowledged commit that a reachable witness knows is served, or its loss was ordered or is reported.
+//! every acknowledged commit that a reachable witness knows is served, or its loss was requested or is reported.
 
 use std::{
     collections::BTreeSet,

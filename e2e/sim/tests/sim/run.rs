@@ -28,9 +28,9 @@ use crate::{
     mutants::{Mutant, replace_unguarded},
     old_volumes::{draw_old_volumes, watch_past},
     operators::Operator,
-    orders::{draw_orders, watch_orders},
     preference::{Preference, draw_preference},
     random::Random,
+    requests::{draw_requests, watch_requests},
     restores::take_backup,
     scope::{elapsed, start_clocks, stop_clocks},
     slowness::{check_ends, draw_slowness},
@@ -112,7 +112,7 @@ impl Scenario {
             scenario.faults.clear();
         }
         scenario.faults.extend((is_alone || random.percent(25)).then(|| draw_slowness(&random)));
-        scenario.faults.extend(draw_orders(seed, &scenario.faults));
+        scenario.faults.extend(draw_requests(seed, &scenario.faults));
         scenario.faults.extend(draw_unlogged_rows(seed, &scenario.faults));
         scenario
     }
@@ -293,7 +293,7 @@ async fn play(world: &Arc<World>, scenario: &Scenario) {
     tokio::spawn(watch_commits(Arc::clone(world)));
     tokio::spawn(give_up_unsaved_commits(Arc::clone(world)));
     tokio::spawn(follow_as_standby(Arc::clone(world)));
-    tokio::spawn(watch_orders(Arc::clone(world)));
+    tokio::spawn(watch_requests(Arc::clone(world)));
     tokio::spawn(watch_wellness(Arc::clone(world)));
     tokio::spawn(watch_conditions(Arc::clone(world)));
     tokio::spawn(watch_needless_outage(Arc::clone(world)));

@@ -109,7 +109,7 @@ fn a_replica_takes_over_a_minute_after_the_new_pod_of_the_primary_has_found_no_n
 }
 
 #[test]
-fn no_failover_drain_or_ordered_switchover_waits_for_the_rows_and_each_reports_them() {
+fn no_failover_drain_or_requested_switchover_waits_for_the_rows_and_each_reports_them() {
     let class = Fault::Change(Change::StorageClass("fast"));
     for fault in [Fault::DeletePod(Whom::Primary), Fault::Drain(Whom::Primary), Fault::Switchover(None), class] {
         let report = play_with_rows(Mode::Preferred, 3, Reporter::All, &[plan(fault, 5, 15)]);

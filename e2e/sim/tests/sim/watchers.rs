@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::{
     checks::condition,
-    orders::is_not_applied,
+    requests::is_not_applied,
     scope::elapsed,
     truth::{all_stream, find_outdated, has_stale_replica, is_invalid, serves, takes_commits},
     volume::Content,

@@ -171,7 +171,7 @@ async fn wait_level(regions: &Regions) -> Result<String> {
 /// The backup that follows the promotion restores, with the WAL after it, to what the primary has.
 async fn check_backup(regions: &Regions) -> Result<()> {
     let Cluster { client, namespace, .. } = &regions.standby.cluster;
-    let backup = until("the first backup to be ordered", TIMEOUT, async || {
+    let backup = until("the first backup to be requested", TIMEOUT, async || {
         let status = regions.standby.cluster.status().await?.standby.unwrap_or_default();
         Ok(status.backup.map_or_else(|| Polled::NotYet(status.phase.to_string()), Polled::Done))
     })

@@ -32,14 +32,16 @@ async fn a_lost_database_is_degraded_until_its_recovery_is_committed() -> Result
 
 #[tokio::test]
 #[ignore = "needs Argo CD: make e2e-gitops"]
-async fn a_committed_order_starts_the_cluster_empty_once() -> Result<()> {
+async fn a_committed_request_starts_the_cluster_empty_once() -> Result<()> {
     with_shop("e2e-gitops-order", Manifests::read()?, async |shop| {
         take_backup(&shop.cluster.client, &shop.cluster.namespace, "before-loss", "shop").await?;
         shop.lose_namespace().await?;
         shop.application.wait_degraded("BackupsFound").await?;
         let uid = shop.cluster.object().await?.metadata.uid;
-        shop.commit("the order", |git| git.cluster["metadata"]["annotations"] = json!({"pgherd.dev/start-empty": uid}))
-            .await?;
+        shop.commit("the request", |git| {
+            git.cluster["metadata"]["annotations"] = json!({"pgherd.dev/start-empty": uid})
+        })
+        .await?;
         shop.wait_synced().await?;
         // This fails if the table of the lost database is there.
         shop.sql("CREATE TABLE orders (id int PRIMARY KEY)").await?;

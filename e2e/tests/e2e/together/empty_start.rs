@@ -18,7 +18,7 @@ const HAS_ORDERS: &str = "SELECT to_regclass('orders') IS NOT NULL";
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn a_lost_cluster_stays_closed_until_it_is_restored_or_ordered_to_start_empty() -> Result<()> {
+async fn a_lost_cluster_stays_closed_until_it_is_restored_or_asked_to_start_empty() -> Result<()> {
     in_namespace("e2e-empty-start", async |client, namespace| {
         let cluster = Cluster::new(client, namespace, "shop");
         let manifest = manifests::cluster("shop", 1, &manifests::backup_to_store());
@@ -42,10 +42,10 @@ async fn a_lost_cluster_stays_closed_until_it_is_restored_or_ordered_to_start_em
         wait_answer(&cluster, HAS_ORDERS, "f").await?;
         cluster.wait_reason("BackupHealthy", "Restorable").await?;
 
-        // The order has stayed in Git.
+        // The request has stayed in Git.
         let uid = cluster.object().await?.metadata.uid.unwrap_or_default();
-        let with_order = format!("{{name: shop, annotations: {{pgherd.dev/start-empty: \"{uid}\"}}}}");
-        create_again(namespace, &manifest.replace("{name: shop}", &with_order)).await?;
+        let with_request = format!("{{name: shop, annotations: {{pgherd.dev/start-empty: \"{uid}\"}}}}");
+        create_again(namespace, &manifest.replace("{name: shop}", &with_request)).await?;
         wait_closed(&cluster).await?;
         cluster.patch(json!({"spec": {"backup": {"restoreOnCreate": "Never"}}})).await?;
         cluster.wait_ready(1).await?;

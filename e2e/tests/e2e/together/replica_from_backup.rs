@@ -49,7 +49,7 @@ async fn a_new_replica_comes_from_the_backup_and_with_a_hole_in_the_archive_from
 
         let stop: Lsn = backup.stop_lsn.ok_or("the backup has no stop LSN")?.parse()?;
         let removed = make_hole(namespace, &primary, stop).await?;
-        // Not even the user's wish makes a backup usable that the WAL does not reach.
+        // Not even the user's request makes a backup usable that the WAL does not reach.
         cluster.patch(json!({"spec": {"replicaSource": "Backup"}})).await?;
         grow(&cluster, 4).await?;
         fixture.check(namespace, "c-3").await?;

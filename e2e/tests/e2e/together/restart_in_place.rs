@@ -1,4 +1,4 @@
-//! A change of the spec keeps the rows of an unlogged table, and a logical slot that no replica copies. An ordered switchover reports both.
+//! A change of the spec keeps the rows of an unlogged table, and a logical slot that no replica copies. A requested switchover reports both.
 
 use pgherd_e2e::{
     Result,
@@ -28,7 +28,8 @@ async fn roll_out(cluster: &Cluster, spec: Value) -> Result<()> {
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn a_rollout_keeps_unlogged_rows_and_a_logical_slot_and_an_ordered_switchover_reports_their_loss() -> Result<()> {
+async fn a_rollout_keeps_unlogged_rows_and_a_logical_slot_and_a_requested_switchover_reports_their_loss() -> Result<()>
+{
     in_namespace("e2e-restart-in-place", async |client, namespace| {
         apply(namespace, &manifests::cluster("c", 2, "  postgresql: {parameters: {wal_level: logical}}\n")).await?;
         let cluster = Cluster::new(client, namespace, "c");

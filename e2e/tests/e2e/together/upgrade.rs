@@ -6,7 +6,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT, wait_backup},
     kubectl::{apply, kubectl},
-    loss_order::{find_command, run_command, wait_command},
+    loss_consent::{find_command, run_command, wait_command},
     postgres::psql,
     wait::{Polled, until},
 };
@@ -62,14 +62,14 @@ async fn a_cluster_gets_another_major_version_in_place() -> Result<()> {
         psql(namespace, &cluster.primary().await?, "app", "DELETE FROM t").await?;
 
         // Back to what one replica has kept.
-        let first = revert_without_order(&cluster, client, "first").await?;
+        let first = revert_without_consent(&cluster, client, "first").await?;
         cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
         until("the refusal to end", TIMEOUT, async || {
             Ok(find_command(&cluster.status().await?).map_or(Polled::Done(()), |it| Polled::NotYet(it.to_owned())))
         })
         .await?;
         run_command(&cluster, &first).await?;
-        let second = revert_without_order(&cluster, client, "second").await?;
+        let second = revert_without_consent(&cluster, client, "second").await?;
         claim(second != first, || format!("{first} was printed on two occasions"))?;
         run_command(&cluster, &second).await?;
         wait_phase(&cluster, 15, "Completed").await?;
@@ -130,7 +130,7 @@ async fn an_only_instance_completes_its_upgrade_after_its_pod_was_deleted() -> R
 }
 
 /// Reverts the manifest. The upgraded database must keep serving and make this backup. Returns the command that the status prints.
-async fn revert_without_order(cluster: &Cluster, client: &Client, backup: &str) -> Result<String> {
+async fn revert_without_consent(cluster: &Cluster, client: &Client, backup: &str) -> Result<String> {
     let before = cluster.status().await?;
     cluster.patch(json!({"spec": {"version": 15, "updates": null}})).await?;
     let command = wait_command(cluster).await?;

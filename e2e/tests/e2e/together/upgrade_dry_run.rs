@@ -4,7 +4,7 @@ use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
     kubectl::{apply, kubectl},
-    loss_order::{run_command, wait_command},
+    loss_consent::{run_command, wait_command},
     postgres::psql,
     realistic::Fixture,
     wait::{Polled, until},
@@ -62,7 +62,7 @@ const UNLOGGED: &str = "CREATE UNLOGGED TABLE cache (id serial); INSERT INTO cac
 
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
-async fn a_single_instance_keeps_its_unlogged_rows_and_with_replicas_their_loss_needs_an_order() -> Result<()> {
+async fn a_single_instance_keeps_its_unlogged_rows_and_with_replicas_their_loss_needs_consent() -> Result<()> {
     in_namespace("e2e-unlogged", async |client, namespace| {
         let upgrade = async |name: &str, instances: u32| {
             apply(namespace, &manifests::cluster(name, instances, "").replace(&manifests::version(), "version: 15"))
@@ -74,7 +74,7 @@ async fn a_single_instance_keeps_its_unlogged_rows_and_with_replicas_their_loss_
             if instances > 1 {
                 let command = wait_command(&cluster).await?;
                 let rows = psql(namespace, &cluster.primary().await?, "app", "SELECT count(*) FROM cache").await?;
-                claim(rows == "40", || format!("{rows} rows are left before the order"))?;
+                claim(rows == "40", || format!("{rows} rows are left before the consent"))?;
                 run_command(&cluster, &command).await?;
             }
             let message = wait_phase(&cluster, 17, "Completed").await?.message.unwrap_or_default();

@@ -13,7 +13,7 @@ use nix::{
 use pgherd_backup::memory::observe_memory_limit;
 use pgherd_core::{
     agent_api::Phase,
-    backup::local::{LocalBackupOrder, LocalBackupRequest, validate_place},
+    backup::local::{LocalBackupRequest, LocalBackupTask, validate_place},
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -30,8 +30,8 @@ use crate::{
 const SUBCOMMAND: &str = "local-backup";
 /// What was told to end aborts its uploads first.
 const CLEANUP: Duration = Duration::from_secs(60);
-/// The order is short, and the process reads it at once.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The task is short, and the process reads it at once.
+const TASK_TIMEOUT: Duration = Duration::from_secs(10);
 const PIECE: usize = 16 << 10;
 /// The lowest priority, as `nice` has it: the process gives way to PostgreSQL, which itself runs with 10. The disk's scheduler goes by it too.
 const NICENESS: &str = "19";
@@ -52,14 +52,14 @@ pub enum LocalBackupError {
 
 /// Starts a backup. What is received are the words of its process, in pieces; dropping the receiver ends the backup.
 pub async fn begin(agent: &Arc<Agent>, request: LocalBackupRequest) -> Result<mpsc::Receiver<Bytes>, LocalBackupError> {
-    let order = build_order(agent, request)?;
+    let task = build_task(agent, request)?;
     let permit = Arc::clone(&agent.archive.local_backups).try_acquire_owned().map_err(|_| LocalBackupError::Busy)?;
     let mut child = spawn(agent).map_err(LocalBackupError::Start)?;
     let stdin = child.stdin.take();
     let stdout = child.stdout.take().ok_or_else(|| LocalBackupError::Start(io::ErrorKind::BrokenPipe.into()))?;
-    let told = timeout(ORDER_TIMEOUT, async {
+    let told = timeout(TASK_TIMEOUT, async {
         let mut stdin = stdin.ok_or(io::ErrorKind::BrokenPipe)?;
-        stdin.write_all(&order).await?;
+        stdin.write_all(&task).await?;
         stdin.shutdown().await
     });
     told.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map_err(LocalBackupError::Start)?;
@@ -69,7 +69,7 @@ pub async fn begin(agent: &Arc<Agent>, request: LocalBackupRequest) -> Result<mp
 }
 
 /// Only a running server is read, and only into the place of its own archive.
-fn build_order(agent: &Agent, request: LocalBackupRequest) -> Result<Vec<u8>, LocalBackupError> {
+fn build_task(agent: &Agent, request: LocalBackupRequest) -> Result<Vec<u8>, LocalBackupError> {
     let layout = &agent.layout;
     if agent.shutdown.is_cancelled() {
         return Err(LocalBackupError::Refused("the instance is being shut down"));
@@ -86,7 +86,7 @@ fn build_order(agent: &Agent, request: LocalBackupRequest) -> Result<Vec<u8>, Lo
         waiting.recipients.clone_from(&asked.recipients);
     }
     validate_place(&own, &request.location).map_err(LocalBackupError::Refused)?;
-    let order = LocalBackupOrder {
+    let task = LocalBackupTask {
         request: LocalBackupRequest { location: own, ..request },
         data: layout.pgdata.display().to_string(),
         socket_dir: layout.socket_dir.display().to_string(),
@@ -94,7 +94,7 @@ fn build_order(agent: &Agent, request: LocalBackupRequest) -> Result<Vec<u8>, Lo
         user: SUPERUSER.to_owned(),
         allowance: agent.config().allowance(observe_memory_limit()),
     };
-    serde_json::to_vec(&order).map_err(|error| LocalBackupError::Start(error.into()))
+    serde_json::to_vec(&task).map_err(|error| LocalBackupError::Start(error.into()))
 }
 
 /// By `nice`, where the image has it.

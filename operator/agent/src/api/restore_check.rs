@@ -1,4 +1,4 @@
-//! Whether the cluster can be restored in place as somebody wishes: asked while it still serves, and answered without giving
+//! Whether the cluster can be restored in place as somebody requests: asked while it still serves, and answered without giving
 //! anything up for it. A look takes as long as the archive needs, so the answer is fetched by asking again.
 
 use std::sync::Arc;

@@ -9,13 +9,13 @@ pub mod standby;
 use pgherd_core::{
     agent_api::Defect,
     cluster::{
-        register::{Holder, Register, RestoreOrder, Term},
+        register::{CheckedRestore, Holder, Register, Term},
         removal::Lineage,
         restore::is_restoring,
     },
 };
 
-use self::standby::{StandbyOrder, decide_standby};
+use self::standby::{StandbyRequest, decide_standby};
 use crate::volume::local_state::LocalState;
 
 /// The data directory as it was found.
@@ -89,7 +89,7 @@ pub struct LocalInput<'a> {
     /// It was found that this standby can't follow the holder: the timelines part.
     pub diverged: bool,
     /// Set while the cluster is a standby.
-    pub standby: Option<StandbyOrder>,
+    pub standby: Option<StandbyRequest>,
 }
 
 /// The next local step.
@@ -120,7 +120,7 @@ pub enum LocalStep {
         upstream: String,
     },
     /// Move the data directory aside and restore a backup to the target that the register names.
-    Restore(RestoreOrder),
+    Restore(CheckedRestore),
     /// Bring the data to this major version.
     Upgrade(u32),
     /// Write `released` into the register: this holder can't serve in this term.
@@ -361,7 +361,7 @@ fn is_newly_upgraded(input: &LocalInput<'_>, local: &LocalState) -> bool {
 fn decide_holder(input: &LocalInput<'_>, holder: &Holder) -> LocalStep {
     let register = input.register;
     // The register names the restored member once it has served. From then on, missing data is lost data, and no work that is still to be done.
-    if let Some(order) =
+    if let Some(checked) =
         register.restore_of_term().filter(|_| is_restoring(register) && !has_led(input.data, register.term))
     {
         return match input.postgres {
@@ -369,7 +369,7 @@ fn decide_holder(input: &LocalInput<'_>, holder: &Holder) -> LocalStep {
             _ if register.released => {
                 LocalStep::Wait("this pod gave up the primary role before it was restored".to_owned())
             }
-            _ => LocalStep::Restore(order.clone()),
+            _ => LocalStep::Restore(checked.clone()),
         };
     }
     if let Some(mark) = register.upgrade_of_term().filter(|_| !register.released) {

@@ -71,7 +71,7 @@ impl Retries {
         *count >= REPEATS_AFTER.0 && now.duration_since(*since) >= REPEATS_AFTER.1
     }
 
-    /// Whether it is too early for this step. A new configuration, or another order, is tried at once.
+    /// Whether it is too early for this step. A new configuration, or another request, is tried at once.
     #[must_use]
     pub fn holds_off(&self, action: &LocalStep, config: &InstanceConfig, now: Instant) -> bool {
         self.restore.as_ref().is_some_and(|failed| failed.is_of(action, config) && now < failed.again_at)

@@ -7,7 +7,7 @@ use crate::decide::{DataView, LocalInput, LocalStep, PostgresView};
 
 /// What the configuration asks of an instance of a standby.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StandbyOrder {
+pub enum StandbyRequest {
     /// It must not take writes, whatever the register says.
     Follow,
     /// `promote` is set, so the register may name a holder.
@@ -19,7 +19,7 @@ pub(crate) fn decide_standby(input: &LocalInput<'_>) -> Option<LocalStep> {
     let (register, is_followed) = (input.register, matches!(input.data, DataView::Followed { .. }));
     let wait = |why: &str| Some(LocalStep::Wait(why.to_owned()));
     match (input.standby, &register.holder) {
-        (Some(StandbyOrder::Follow), _) | (Some(_), None) if *input.postgres == PostgresView::Primary => {
+        (Some(StandbyRequest::Follow), _) | (Some(_), None) if *input.postgres == PostgresView::Primary => {
             Some(LocalStep::StopNow("a standby takes no writes".to_owned()))
         }
         (Some(_), None) => match input.data {
@@ -30,8 +30,8 @@ pub(crate) fn decide_standby(input: &LocalInput<'_>) -> Option<LocalStep> {
             DataView::Ready { system_id, .. } => Some(LocalStep::Adopt { system_id: system_id.clone() }),
             DataView::OtherVersion { .. } | DataView::Foreign(_) => None,
         },
-        (Some(StandbyOrder::Follow), Some(_)) => wait("the Lease names a primary, but promote is not set"),
-        (Some(StandbyOrder::Promote), Some(holder)) if register.system_id.is_none() => match input.data {
+        (Some(StandbyRequest::Follow), Some(_)) => wait("the Lease names a primary, but promote is not set"),
+        (Some(StandbyRequest::Promote), Some(holder)) if register.system_id.is_none() => match input.data {
             DataView::Followed { .. } if holder.pod_uid == input.pod_uid && !register.state().is_term_over() => {
                 Some(LocalStep::TakeOver)
             }
@@ -76,7 +76,7 @@ mod tests {
     }
 
     fn decide(
-        standby: Option<StandbyOrder>,
+        standby: Option<StandbyRequest>,
         register: &Register,
         data: &DataView,
         postgres: &PostgresView,
@@ -100,7 +100,7 @@ mod tests {
         let standing_by = PostgresView::Standby { ready: true, upstream: None };
         for (data, register) in all_data.iter().flat_map(|data| registers.iter().map(move |register| (data, register)))
         {
-            let decide = |postgres| decide(Some(StandbyOrder::Follow), register, data, postgres);
+            let decide = |postgres| decide(Some(StandbyRequest::Follow), register, data, postgres);
             assert!(matches!(decide(&PostgresView::Primary), LocalStep::StopNow(_)), "{data:?} {register:?}");
             for step in [&PostgresView::Stopped, &PostgresView::Died, &standing_by].map(decide) {
                 assert!(!crate::decide::is_for_primaries(&step), "{step:?} for {data:?} {register:?}");
@@ -110,15 +110,15 @@ mod tests {
 
     #[test]
     fn only_the_holder_is_promoted_and_the_others_join_it_afterwards() {
-        let decide = |order, register: &Register| decide(order, register, &followed(), &PostgresView::Stopped);
-        let promote = Some(StandbyOrder::Promote);
+        let decide = |request, register: &Register| decide(request, register, &followed(), &PostgresView::Stopped);
+        let promote = Some(StandbyRequest::Promote);
         assert_eq!(decide(promote, &Register::default()), LocalStep::Follow);
         assert_eq!(decide(promote, &held_by("c-0", None)), LocalStep::TakeOver);
         assert!(matches!(decide(promote, &Register { released: true, ..held_by("c-0", None) }), LocalStep::Wait(_)));
         assert!(matches!(decide(promote, &held_by("c-1", None)), LocalStep::Wait(_)));
-        for order in [promote, None] {
-            assert_eq!(decide(order, &held_by("c-1", Some("7"))), LocalStep::Join { upstream: "c-1".to_owned() });
-            assert!(matches!(decide(order, &held_by("c-1", Some("8"))), LocalStep::Fail(_)));
+        for request in [promote, None] {
+            assert_eq!(decide(request, &held_by("c-1", Some("7"))), LocalStep::Join { upstream: "c-1".to_owned() });
+            assert!(matches!(decide(request, &held_by("c-1", Some("8"))), LocalStep::Fail(_)));
         }
     }
 

@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     agent_api::RecoveryTarget,
-    cluster::register::{Handover, Holder, MemberId, Register, RestoreMark, RestoreOrder, Term, UpgradeMark, Voter},
+    cluster::register::{CheckedRestore, Handover, Holder, MemberId, Register, RestoreMark, Term, UpgradeMark, Voter},
     postgres::timeline::TimelineId,
 };
 
@@ -349,14 +349,14 @@ fn a_new_term_of_the_same_pod_is_entered_before_its_wal_counts() {
 }
 
 fn restoring(term: Option<u64>) -> Register {
-    let order = RestoreOrder {
+    let checked = CheckedRestore {
         backup_id: "b".to_owned(),
         target: RecoveryTarget::Latest,
         timeline: TimelineId(1),
         term: term.map(Term),
     };
     Register {
-        restore: Some(RestoreMark { id: "r".to_owned(), order: Some(order), rollback: None }),
+        restore: Some(RestoreMark { id: "r".to_owned(), checked: Some(checked), rollback: None }),
         ..register(3, "c-1")
     }
 }

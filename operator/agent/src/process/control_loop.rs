@@ -170,7 +170,7 @@ async fn decide(agent: &Agent, register: &Register, data: &DataView) -> Result<L
         postgres: &postgres,
         instances: agent.config().instances,
         diverged: agent.server.diverged(),
-        standby: standby::observe_order(agent, data)?,
+        standby: standby::observe_request(agent, data)?,
     }))
 }
 

@@ -17,7 +17,7 @@ use crate::{
 
 /// The configuration file is looked at this often. The kubelet needs up to a minute to bring a change anyway.
 const RELOAD_EVERY: Duration = Duration::from_secs(2);
-/// A standby's configuration brings the order to promote it, for which clients wait.
+/// A standby's configuration brings the request to promote it, for which clients wait.
 const RELOAD_STANDBY_EVERY: Duration = Duration::from_millis(200);
 
 /// Why the configuration is not known.

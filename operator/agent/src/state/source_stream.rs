@@ -10,7 +10,7 @@ use tokio::sync::{Mutex, watch};
 #[derive(Default)]
 pub struct SourceStream {
     /// None while nothing may be streamed.
-    pub(crate) order: watch::Sender<Option<StreamOrder>>,
+    pub(crate) request: watch::Sender<Option<StreamRequest>>,
     /// It outlasts the connection, because a promotion takes it.
     pub(crate) held: watch::Sender<Option<HeldWal>>,
     /// Held while WAL is written into pg_wal.
@@ -22,7 +22,7 @@ pub struct SourceStream {
 
 /// What a step wants streamed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StreamOrder {
+pub(crate) struct StreamRequest {
     pub(crate) secret_dir: String,
     pub(crate) system_id: String,
     /// The history that the follower has taken from the archive.
@@ -56,9 +56,9 @@ pub(crate) enum Flow {
 }
 
 impl SourceStream {
-    /// Sets the order. A change ends the present connection.
-    pub(crate) fn give(&self, order: Option<StreamOrder>) {
-        self.order.send_if_modified(|known| std::mem::replace(known, order) != *known);
+    /// Sets the request. A change ends the present connection.
+    pub(crate) fn give(&self, request: Option<StreamRequest>) {
+        self.request.send_if_modified(|known| std::mem::replace(known, request) != *known);
     }
 
     /// Ends the stream and forgets its WAL. Nothing is written into pg_wal once this returns.

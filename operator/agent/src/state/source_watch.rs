@@ -9,7 +9,7 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    agent_api::{Demand, Verdict},
+    agent_api::{PromotionTarget, Verdict},
     backup::record::ClusterLocation,
     cluster::standby::following::Standstill,
     postgres::lsn::Lsn,
@@ -43,7 +43,7 @@ pub struct SourceWatch {
     last: Option<Scan<Result<SourceScan, String>>>,
     /// Looks that began before this time do not count as recent.
     urged_at: Option<Instant>,
-    demand: Option<Demand>,
+    target: Option<PromotionTarget>,
     /// Where the replay is, and since when.
     standing: Option<(Lsn, Instant)>,
     /// Since when PostgreSQL has neither advanced nor waited for WAL.
@@ -54,7 +54,7 @@ pub struct SourceWatch {
     broken: Option<WalBreak>,
     /// When a new copy may be tried again, and why the last one failed.
     pub(crate) failed_copy: Option<(Instant, String)>,
-    /// When the hosts of a source server were last asked for the present demand, and the verdict on their answers.
+    /// When the hosts of a source server were last asked for the present promotion target, and the verdict on their answers.
     pub(crate) hosts: Option<(Instant, Verdict)>,
 }
 
@@ -140,20 +140,20 @@ impl SourceWatch {
         true
     }
 
-    /// A token is judged only by a look that began after the token was known. True if there is a new demand.
-    pub(crate) fn note_demand(&mut self, demand: Option<&Demand>) -> bool {
-        let has_changed = self.demand.as_ref() != demand;
+    /// A token is judged only by a look that began after the token was known. True if there is a new promotion target.
+    pub(crate) fn note_promotion_target(&mut self, target: Option<&PromotionTarget>) -> bool {
+        let has_changed = self.target.as_ref() != target;
         if has_changed {
-            (self.demand, self.hosts) = (demand.cloned(), None);
+            (self.target, self.hosts) = (target.cloned(), None);
             self.urge();
         }
-        has_changed && demand.is_some()
+        has_changed && target.is_some()
     }
 
     /// Begins a look if the last one is older than `interval`. A suspicion from the last one is checked again when the replay stands longer.
     /// True if it has begun one.
     pub(crate) fn begin_if_due(&mut self, location: &ClusterLocation, interval: Duration, has_suspicion: bool) -> bool {
-        let (now, interval) = (Instant::now(), if self.demand.is_some() { interval.min(SOON) } else { interval });
+        let (now, interval) = (Instant::now(), if self.target.is_some() { interval.min(SOON) } else { interval });
         let is_due = self.last.as_ref().is_none_or(|last| last.location != *location || now >= last.began + interval)
             || !self.is_recent()
             || (has_suspicion && self.standstill_at(now) > self.standstill());

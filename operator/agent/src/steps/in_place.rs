@@ -6,7 +6,7 @@ use std::{convert::Infallible, time::Duration};
 use pgherd_core::{
     agent_api::Phase,
     cluster::{
-        register::{Register, RestoreOrder, Term},
+        register::{CheckedRestore, Register, Term},
         rollback::{FailedAttempts, Milestone, register_committed, register_set_back},
     },
 };
@@ -28,11 +28,11 @@ const RETRY: Duration = Duration::from_millis(500);
 /// The progress of an attempt is written into the register this often. Less work than this is not worth a wait for its pod.
 const PROGRESS_EVERY: Duration = Duration::from_secs(30);
 
-/// Sets the present data aside and restores the backup of the order.
+/// Sets the present data aside and restores the backup that the check has chosen.
 ///
 /// # Errors
 /// [`StepError`]; the next attempt continues, unless the operator has given the restore up.
-pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -> Result<(), StepError> {
+pub async fn restore(agent: &Agent, register: &Register, checked: &CheckedRestore) -> Result<(), StepError> {
     let nonce = register.holder.as_ref().map_or("", |holder| holder.boot_nonce.as_str());
     // An earlier agent in this pod had taken up the term. It may have been killed for lack of memory, and so may this one.
     if !nonce.is_empty() && nonce != agent.identity.boot_nonce {
@@ -40,7 +40,7 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
     }
     let outcome = tokio::select! {
         biased;
-        outcome = attempt(agent, register, order) => outcome,
+        outcome = attempt(agent, register, checked) => outcome,
         never = keep_noting_progress(agent, register.term) => match never {},
     };
     // An unreachable API server says nothing against the restore. A volume that takes no writes may be full of the last attempt.
@@ -54,7 +54,7 @@ pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -
     outcome
 }
 
-async fn attempt(agent: &Agent, register: &Register, order: &RestoreOrder) -> Result<(), StepError> {
+async fn attempt(agent: &Agent, register: &Register, checked: &CheckedRestore) -> Result<(), StepError> {
     renew(agent, register.term).await?;
     agent.lease.prepare(register.term)?;
     // Only a standby can run here. Its long checkpoint would only delay the restore.
@@ -62,7 +62,7 @@ async fn attempt(agent: &Agent, register: &Register, order: &RestoreOrder) -> Re
     agent.server.set_role(None);
     used_restores::store(&agent.layout.volume, register)?;
     before_restore::set_aside(&agent.layout)?;
-    Box::pin(bootstrap::restore(agent, register, order)).await
+    Box::pin(bootstrap::restore(agent, register, checked)).await
 }
 
 /// A restore that advances is not given up for its earlier failed attempts, and the operator prefers the pod that has the work.
@@ -192,7 +192,7 @@ mod tests {
     async fn a_change_is_made_exactly_once_whether_the_request_or_its_answer_is_lost() {
         let count = |register: &Register| {
             let id = register.restore.as_ref().map(|mark| mark.id.clone()).unwrap_or_default() + "+";
-            Some(Register { restore: Some(RestoreMark { id, order: None, rollback: None }), ..register.clone() })
+            Some(Register { restore: Some(RestoreMark { id, checked: None, rollback: None }), ..register.clone() })
         };
         for first_write_arrives in [true, false] {
             let store = Lossy { register: Arc::default(), first_write_arrives, has_failed: AtomicBool::new(false) };

@@ -85,7 +85,7 @@ pub async fn execute(agent: &Agent, register: &Register, step: LocalStep) -> Res
         LocalStep::Adopt { system_id } => Box::pin(standby::adopt::adopt(agent, &system_id)).await,
         LocalStep::TakeOver => Box::pin(standby::take_over::take_over(agent, register)).await,
         LocalStep::Join { upstream } => Box::pin(standby::join::join(agent, register, &upstream)).await,
-        LocalStep::Restore(order) => Box::pin(in_place::restore(agent, register, &order)).await,
+        LocalStep::Restore(checked) => Box::pin(in_place::restore(agent, register, &checked)).await,
         LocalStep::Upgrade(version) => Box::pin(upgrade::upgrade(agent, register, version)).await,
         LocalStep::StartPrimary => lead::start(agent, register).await,
         LocalStep::ContinueTimeline => lead::continue_timeline(agent, register).await,

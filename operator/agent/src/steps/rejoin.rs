@@ -125,7 +125,7 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
         Plan::Copy { fork, why } => (fork, Some(why)),
     };
     // The primary from before a restore in place, if another instance has carried out that restore.
-    if decide_fate(register, own.history.timeline, fork) == BranchVerdict::Ordered
+    if decide_fate(register, own.history.timeline, fork) == BranchVerdict::Requested
         && can_archive_branch(&own.history, fork, &theirs.history)
     {
         last_wal::keep(agent, register, &agent.layout.pgdata, Fate::GivenUp)?;

@@ -147,8 +147,8 @@ pub async fn await_replay_of(agent: &Agent, placed: Lsn, deadline: Instant) -> R
     Err(waiting_for)
 }
 
-/// A receiver that has reached the end of a timeline keeps its connection and waits for orders. If this standby is ahead of the place
-/// where the next timeline begins, no order comes, and PostgreSQL does not end that receiver when it is told to follow nobody.
+/// A receiver that has reached the end of a timeline keeps its connection and waits for commands. If this standby is ahead of the place
+/// where the next timeline begins, no command comes, and PostgreSQL does not end that receiver when it is told to follow nobody.
 fn end_idle_receiver(pgdata: &Path, receiver: Pid) {
     if stray::processes(pgdata).contains(&receiver)
         && let Err(error) = kill(receiver, Signal::SIGTERM)

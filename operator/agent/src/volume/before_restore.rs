@@ -37,7 +37,7 @@ pub fn set_aside(layout: &Layout) -> Result<(), VolumeError> {
     if is_complete(layout)? { rename(&layout.pgdata, &locate(layout)) } else { Ok(()) }
 }
 
-/// The restore has succeeded, so the guard may let the former data go. The user has ordered the loss of its commits.
+/// The restore has succeeded, so the guard may let the former data go. The user has asked for the loss of its commits.
 pub fn give_up(layout: &Layout) -> Result<(), VolumeError> {
     rename_aside(&locate(layout), Kind::Discarded, &read_lineage(&locate(layout)))
 }

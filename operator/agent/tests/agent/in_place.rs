@@ -230,8 +230,11 @@ async fn a_time_that_an_earlier_restore_left_behind_gives_the_data_of_that_time(
 
     restore(&cluster, &primary, &request("right", right)).await;
     assert_eq!(read_marks(&primary).await, "a b");
-    let order = cluster.register.view().register.restore.unwrap().order.unwrap();
-    assert!(matches!(order.target, RecoveryTarget::Lsn(_)), "the WAL is not searched again after the stop: {order:?}");
+    let checked = cluster.register.view().register.restore.unwrap().checked.unwrap();
+    assert!(
+        matches!(checked.target, RecoveryTarget::Lsn(_)),
+        "the WAL is not searched again after the stop: {checked:?}"
+    );
     let source = primary.agent.board.status().source.unwrap();
     assert!(source.reason.ends_with("on timeline 1") && source.last_transaction.is_some(), "{source:?}");
     assert!(source.differences.concat().ends_with("restore to an earlier target): doomed"), "{source:?}");

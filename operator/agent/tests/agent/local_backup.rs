@@ -8,11 +8,11 @@ use crate::support::{
     takeover::{bring_up, first_register},
 };
 use pgherd_agent::{archive::store_access::own_location, lease::store::MemoryRegister};
-use pgherd_core::backup::local::{LOCAL_BACKUP_PATH, LocalBackupOrder, LocalBackupRequest};
+use pgherd_core::backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest, LocalBackupTask};
 use pgherd_test_kit::wait_until;
 use tokio::io::AsyncReadExt;
 
-/// Keeps its order, says a line, and ends when it is told to, or at once unless there is a file `stay`.
+/// Keeps its task, says a line, and ends when it is told to, or at once unless there is a file `stay`.
 const PROCESS: &str = r#"#!/bin/sh
 [ "$1" = local-backup ] || exit 1
 cd "$(dirname "$0")" || exit 1
@@ -68,12 +68,9 @@ async fn a_backup_lasts_as_long_as_its_connection_and_there_is_one_at_a_time() {
 
     let (answered, said) = ask("replication", &request).await;
     assert!(answered.contains("200") && said.contains("bytesDone") && said.contains("the last word"), "{said}");
-    let order: LocalBackupOrder = serde_json::from_slice(&fs::read(root.join("order")).unwrap()).unwrap();
-    assert_eq!(order.request.location.store.credentials_dir, "/nowhere", "the instance's own");
-    assert_eq!(
-        (order.data.as_str(), order.request.max_level),
-        (instance.agent.layout.pgdata.to_str().unwrap(), Some(3))
-    );
+    let task: LocalBackupTask = serde_json::from_slice(&fs::read(root.join("order")).unwrap()).unwrap();
+    assert_eq!(task.request.location.store.credentials_dir, "/nowhere", "the instance's own");
+    assert_eq!((task.data.as_str(), task.request.max_level), (instance.agent.layout.pgdata.to_str().unwrap(), Some(3)));
 
     let connection = stay(&instance, &root, &request).await;
     let (busy, why) = ask("replication", &request).await;

@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_wish_or_a_changed_live_object_is_applied() {
+    fn a_changed_desired_or_live_object_is_applied() {
         assert_eq!(applied().need(KEY, 8, Some("11"), 2_000), Need::Apply);
         assert_eq!(applied().need(KEY, 7, Some("12"), 2_000), Need::Apply);
     }

@@ -22,7 +22,7 @@ use crate::{
     condition::Draft,
     job::{DUMP, JobKind, create::JobError, last_run::Run},
     job_api::verification::{
-        config::{DumpJobConfig, DumpOrder},
+        config::{DumpJobConfig, DumpRequest},
         outcome::{DumpSummary, FailedDatabases, VerifyJobOutcome},
     },
     lifecycle::ControllerTask,
@@ -102,8 +102,8 @@ impl Task for DumpTask {
         subject: &str,
     ) -> Result<Option<Job>, JobError> {
         let Dump { databases, keep_last, .. } = self.wanted.clone();
-        let order = DumpOrder { schedule: reconcile.owner.name.clone(), databases, keep_last };
-        build_restore_job(reconcile, target, (Self::KIND, name), subject, |restore| DumpJobConfig { restore, order })
+        let request = DumpRequest { schedule: reconcile.owner.name.clone(), databases, keep_last };
+        build_restore_job(reconcile, target, (Self::KIND, name), subject, |restore| DumpJobConfig { restore, request })
     }
 
     fn conclude(
@@ -115,7 +115,7 @@ impl Task for DumpTask {
         let (backup, now) = (&run.config.restore.backup, Some(render_seconds(at)));
         let mut status = DumpStatus {
             backup: Some(backup.clone()),
-            databases: run.config.order.databases.clone(),
+            databases: run.config.request.databases.clone(),
             last_run_time: now.clone(),
             job: Some(run.job.clone()),
             failures: None,

@@ -3,21 +3,21 @@
 //! | when | what a reconcile follows |
 //! |---|---|
 //! | a rollout was stopped | the fields that the instances ran with before: [`put_back()`] |
-//! | the spec is invalid | a *stand-in*, which is the last valid spec with the user's present [`orders`]: [`decide_spec`] |
+//! | the spec is invalid | a *stand-in*, which is the last valid spec with the user's present [`requests`]: [`decide_spec`] |
 //! | an upgrade or a scale-down has to wait | the image and the instances that the cluster has: [`fit_to_cluster`] |
 //! | an agent is outdated, and the spec names no mode | the mode that the cluster has: [`fit_to_cluster`] |
-//! | the rollback of an upgrade has no [`LossOrder`] | the version and the image that the cluster has: [`fit_to_cluster`] |
+//! | the rollback of an upgrade has no [`LossConsent`] | the version and the image that the cluster has: [`fit_to_cluster`] |
 //!
-//! A stand-in keeps failovers working, and is never applied. A withdrawn order always counts, and a restore, an upgrade or a demotion
+//! A stand-in keeps failovers working, and is never applied. A withdrawn request always counts, and a restore, an upgrade or a demotion
 //! begins only from a valid spec. [`Limits`] says which other actions wait.
 
 mod held;
 mod limits;
-mod loss_order;
+mod loss_consent;
 #[cfg(test)]
-mod loss_order_tests;
-mod orders;
+mod loss_consent_tests;
 mod put_back;
+mod requests;
 #[cfg(test)]
 mod tests;
 
@@ -27,8 +27,8 @@ use pgherd_crds::PostgresCluster;
 
 #[cfg(test)]
 pub(super) use self::held::{hold_back, keep_instances};
-use self::orders::follow_orders;
-pub use self::{held::fit_to_cluster, limits::Limits, loss_order::LossOrder, put_back::put_back};
+use self::requests::follow_requests;
+pub use self::{held::fit_to_cluster, limits::Limits, loss_consent::LossConsent, put_back::put_back};
 use super::validate::{InvalidSpec, Problem, References, ValidatedCluster, refuse_unread, validate_cluster};
 use crate::settings::ImageMap;
 
@@ -69,5 +69,5 @@ pub fn decide_spec(facts: &SpecFacts<'_>) -> Result<SpecInForce, InvalidSpec> {
     };
     // Without a last valid spec, the valid part of the present one has to do.
     let Some(stand_in) = facts.last_valid.or(invalid.watchable.as_deref()).cloned() else { return Err(invalid) };
-    Ok(SpecInForce { cluster: follow_orders(stand_in, &followed, facts.unread), problems: Some(invalid.to_string()) })
+    Ok(SpecInForce { cluster: follow_requests(stand_in, &followed, facts.unread), problems: Some(invalid.to_string()) })
 }

@@ -12,9 +12,9 @@ use crate::postgres::{demotion_token::DemotionToken, lsn::Lsn, shutdown::Shutdow
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StandbyConfig {
-    /// It ends once a follower meets this demand.
+    /// It ends once a follower meets this promotion target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub promote: Option<Demand>,
+    pub promote: Option<PromotionTarget>,
     /// The source is a running server instead of an archive. The bootstrap is `Initdb` then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<SourceServerConfig>,
@@ -38,7 +38,7 @@ pub struct SourceServerConfig {
 /// What a follower must have before it may be promoted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Demand {
+pub enum PromotionTarget {
     /// A commit of this time, or a later one.
     Reached(Timestamp),
     /// The last record of the demoted source.
@@ -48,7 +48,7 @@ pub enum Demand {
     Shutdown(Shutdown),
 }
 
-impl fmt::Display for Demand {
+impl fmt::Display for PromotionTarget {
     /// Timeline histories store this text, so it must not change.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -71,9 +71,9 @@ pub struct FollowerStatus {
     /// Why it does not follow the source at present.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<Trouble>,
-    /// The demand that it has read, and whether it meets that.
+    /// The promotion target that it has read, and whether it meets that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub answer: Option<(Demand, Verdict)>,
+    pub answer: Option<(PromotionTarget, Verdict)>,
     /// The end of the WAL on a source server, while that server answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_lsn: Option<Lsn>,
@@ -123,7 +123,7 @@ pub enum FollowerStage {
     Following,
     /// Data whose promotion has begun. It may be on a timeline of its own, so it never follows again.
     Promoting,
-    /// A member of the cluster that this very demand has promoted before.
+    /// A member of the cluster that was promoted for this very target before.
     Promoted,
 }
 
@@ -176,7 +176,7 @@ pub enum TroubleKind {
     CopyingAnew,
 }
 
-/// Whether a follower meets a demand.
+/// Whether a follower meets a promotion target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Verdict {

@@ -23,7 +23,7 @@ pub enum UpgradeAnswer {
     Possible,
     /// What is, and what would help.
     Refused(String),
-    /// Only the user's order is missing.
+    /// Only the user's consent is missing.
     Loses(UpgradeLosses),
 }
 
@@ -31,7 +31,7 @@ pub enum UpgradeAnswer {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct UpgradeLosses {
-    /// The word by which an order names exactly these losses, such as `subscriptions-5d41a0`.
+    /// The word by which a consent names exactly these losses, such as `subscriptions-5d41a0`.
     pub name: String,
     /// A sentence for the user.
     pub description: String,

@@ -41,7 +41,7 @@ pub struct LocalBackupRequest {
 /// What the process of one such backup reads from its standard input.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct LocalBackupOrder {
+pub struct LocalBackupTask {
     /// What was asked for, with the instance's own location.
     pub request: LocalBackupRequest,
     /// The data directory.

@@ -44,7 +44,8 @@ pub enum BranchVerdict {
     /// Clients may rely on them, or nothing proves the opposite.
     Lost,
     /// A restore in place has discarded them.
-    Ordered,
+    #[serde(rename = "ordered")]
+    Requested,
     /// All of its WAL was read and has none, or an election has proven that none of them was acknowledged.
     Harmless,
     /// They were lost, and a user has dismissed the report.
@@ -109,7 +110,7 @@ pub fn decide_fate(register: &Register, timeline: TimelineId, fork: Lsn) -> Bran
     let is_discarded = register.completed_restore().is_some_and(|restore| timeline <= restore.left_timeline);
     // The operator notes a restore as complete only after its data has begun to serve.
     if is_discarded || is_restoring(register) {
-        return BranchVerdict::Ordered;
+        return BranchVerdict::Requested;
     }
     if is_unacknowledged(register, timeline, fork) { BranchVerdict::Harmless } else { BranchVerdict::Lost }
 }
@@ -120,7 +121,7 @@ pub fn decide_fate(register: &Register, timeline: TimelineId, fork: Lsn) -> Bran
 pub fn decide_noted_fate(notes: &[LostBranch], timeline: TimelineId, fork: Lsn, end: Lsn) -> BranchVerdict {
     let applies = |note: &&LostBranch| match note.fate {
         // A restore discards all that follows its target, also on the timelines before the last one.
-        BranchVerdict::Ordered => note.from_lsn == fork && timeline <= note.timeline,
+        BranchVerdict::Requested => note.from_lsn == fork && timeline <= note.timeline,
         BranchVerdict::Dismissed => note.shared_after.is_none() && note.covers(timeline, fork, end),
         BranchVerdict::Lost | BranchVerdict::Harmless => false,
     };
@@ -163,10 +164,10 @@ mod tests {
     #[test]
     fn a_note_excuses_a_tail_only_if_a_user_has_given_up_that_wal() {
         for (noted, timeline, fork, end, expected) in [
-            (BranchVerdict::Ordered, 2, 100, 300, BranchVerdict::Ordered),
-            (BranchVerdict::Ordered, 1, 100, 150, BranchVerdict::Ordered),
-            (BranchVerdict::Ordered, 3, 100, 150, BranchVerdict::Lost),
-            (BranchVerdict::Ordered, 2, 90, 150, BranchVerdict::Lost),
+            (BranchVerdict::Requested, 2, 100, 300, BranchVerdict::Requested),
+            (BranchVerdict::Requested, 1, 100, 150, BranchVerdict::Requested),
+            (BranchVerdict::Requested, 3, 100, 150, BranchVerdict::Lost),
+            (BranchVerdict::Requested, 2, 90, 150, BranchVerdict::Lost),
             (BranchVerdict::Dismissed, 2, 100, 200, BranchVerdict::Dismissed),
             (BranchVerdict::Dismissed, 2, 100, 201, BranchVerdict::Lost),
             (BranchVerdict::Harmless, 2, 100, 200, BranchVerdict::Lost),
@@ -182,7 +183,7 @@ mod tests {
         let register = Register { earlier_restore: Some(restore), ..Register::default() };
         assert_eq!(
             [2, 3].map(|timeline| decide_fate(&register, TimelineId(timeline), Lsn(1))),
-            [BranchVerdict::Ordered, BranchVerdict::Lost]
+            [BranchVerdict::Requested, BranchVerdict::Lost]
         );
     }
 

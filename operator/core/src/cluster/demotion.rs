@@ -66,7 +66,7 @@ pub enum DemotionStep {
     /// The primary keeps serving, and is to archive all that it has written. It is at this position now.
     Prove(Lsn),
     /// Write this register, which asks the primary to stop.
-    Order(Box<Register>),
+    RequestStop(Box<Register>),
     /// The primary stops, or archives the rest. No failover may begin.
     Stopping,
     /// The primary has stopped, but its agent can't finish, for this reason.
@@ -94,7 +94,7 @@ pub fn decide_demotion(
             Some((primary, next)) if register.timeline.is_some() => match find_blocker(view, primary) {
                 Some(why) => DemotionStep::Blocked(why),
                 None if goal.is_some() && primary.archive.last_archived_lsn > goal => {
-                    DemotionStep::Order(Box::new(next))
+                    DemotionStep::RequestStop(Box::new(next))
                 }
                 None => DemotionStep::Prove(primary.received_lsn),
             },
@@ -169,7 +169,9 @@ mod tests {
         let decide = |status: &InstanceStatus, goal| decide(&held(), Some(status), 0, goal);
         assert_eq!(decide(&primary(), None), DemotionStep::Prove(Lsn(0x800)));
         assert_eq!(decide(&primary(), Some(0x800)), DemotionStep::Prove(Lsn(0x800)));
-        assert!(matches!(decide(&primary(), Some(0x700)), DemotionStep::Order(next) if next.demotion().is_some()));
+        assert!(
+            matches!(decide(&primary(), Some(0x700)), DemotionStep::RequestStop(next) if next.demotion().is_some())
+        );
         let blockers: [fn(&mut InstanceStatus); 3] = [
             |it| it.agent_version = None,
             |it| it.archive.left_over = 1,

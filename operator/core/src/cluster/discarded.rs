@@ -25,7 +25,7 @@ impl Register {
     /// What stays of the last restore when the system identifier changes. Its term and its timeline say nothing about the other data, and
     /// its id keeps it from running again.
     pub(super) fn restore_without_effect(&self) -> Option<RestoreMark> {
-        self.restore.clone().map(|mark| RestoreMark { order: None, ..mark })
+        self.restore.clone().map(|mark| RestoreMark { checked: None, ..mark })
     }
 
     fn marked_restore(&self) -> Option<CompletedRestore> {
@@ -33,10 +33,10 @@ impl Register {
             return None;
         }
         let mark = self.restore.as_ref()?;
-        let order = mark.order.as_ref()?;
-        let term = order.term?;
+        let checked = mark.checked.as_ref()?;
+        let term = checked.term?;
         let promotion = self.promotions.iter().find(|promotion| promotion.term == term);
-        let left_timeline = promotion.map_or(order.timeline, |promotion| promotion.parent_timeline);
+        let left_timeline = promotion.map_or(checked.timeline, |promotion| promotion.parent_timeline);
         Some(CompletedRestore { id: mark.id.clone(), term, left_timeline })
     }
 

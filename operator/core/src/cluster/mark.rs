@@ -68,7 +68,7 @@ impl Mark {
         }
     }
 
-    /// A user has ordered other data, which begins in `term`. It owes nothing to the data before it.
+    /// A user has asked for other data, which begins in `term`. It owes nothing to the data before it.
     #[must_use]
     pub fn of_new_data(term: Term) -> Self {
         Self { term, ..Self::default() }
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
     use crate::{
         cluster::{
-            register::{Holder, RestoreOrder},
+            register::{CheckedRestore, Holder},
             transitions::{register_regranted, register_restoring},
         },
         postgres::timeline::TimelineId,
@@ -164,8 +164,8 @@ mod tests {
         let twice = register_regranted(&register_regranted(&register(), "c-0", "u"), "c-0", "v");
         assert_eq!(twice.known_mark(Some(WRITTEN)).flushed, END);
         let target = crate::agent_api::RecoveryTarget::Latest;
-        let order = RestoreOrder { backup_id: "b".into(), target, timeline: TimelineId(1), term: None };
-        assert_eq!(register_restoring(&twice, "r", &order, "c-0", "v").known_mark(Some(WRITTEN)).flushed, None);
+        let checked = CheckedRestore { backup_id: "b".into(), target, timeline: TimelineId(1), term: None };
+        assert_eq!(register_restoring(&twice, "r", &checked, "c-0", "v").known_mark(Some(WRITTEN)).flushed, None);
     }
 
     #[test]

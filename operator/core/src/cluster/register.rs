@@ -245,8 +245,8 @@ pub struct RestoreMark {
     pub id: String,
     /// What is to be done. None where the id stood in the spec before there was a register: nothing is done for it, since it
     /// may be from a manifest of long ago. Also None once the restore was given up.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub order: Option<RestoreOrder>,
+    #[serde(rename = "order", default, skip_serializing_if = "Option::is_none")]
+    pub checked: Option<CheckedRestore>,
     /// The rollback to the data from before the restore. None before the primary has stopped, and once the restored data may serve.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback: Option<Box<Rollback>>,
@@ -267,7 +267,7 @@ pub struct CompletedRestore {
 /// A restore in place that can be carried out, as an instance has found.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RestoreOrder {
+pub struct CheckedRestore {
     /// The backup.
     pub backup_id: String,
     /// Where recovery stops.
@@ -480,14 +480,14 @@ impl Register {
 
     /// What the holder of this term has to restore before it serves, or has restored.
     #[must_use]
-    pub fn restore_of_term(&self) -> Option<&RestoreOrder> {
-        self.restore.as_ref()?.order.as_ref().filter(|order| order.term == Some(self.term))
+    pub fn restore_of_term(&self) -> Option<&CheckedRestore> {
+        self.restore.as_ref()?.checked.as_ref().filter(|checked| checked.term == Some(self.term))
     }
 
     /// The holder is to stop, because what it holds is about to be replaced.
     #[must_use]
     pub fn awaits_restore(&self) -> bool {
-        self.restore.as_ref().and_then(|mark| mark.order.as_ref()).is_some_and(|order| order.term.is_none())
+        self.restore.as_ref().and_then(|mark| mark.checked.as_ref()).is_some_and(|checked| checked.term.is_none())
     }
 
     /// The stall for which the holder is given up.

@@ -10,12 +10,12 @@ use super::{
     observation::Observation,
     rollback::{FailedAttempts, Former, Reinstatement, Rollback, decide_reinstatement, register_rolled_back},
     slowness::LASTING_MS,
-    transitions::{register_restore_ordered, register_restoring},
+    transitions::{register_restore_requested, register_restoring},
     view::ClusterView,
 };
 use crate::{
     agent_api::{Phase, RestoreAnswer, RestoreQuestion},
-    cluster::register::{Register, RestoreMark, RestoreOrder},
+    cluster::register::{CheckedRestore, Register, RestoreMark},
 };
 
 /// A restore waits this long for the pod whose volume has its unfinished work, before another pod begins anew (milliseconds). That is
@@ -54,10 +54,10 @@ pub fn decide_restore(input: &RestoreInput<'_>) -> InPlaceStep {
     let register = input.view.register;
     let mark = register.restore.as_ref();
     let wanted = input.request.filter(|request| mark.is_none_or(|mark| mark.id != request.id));
-    let under_way = match mark.and_then(|mark| Some((mark, open_order(register, mark)?))) {
-        Some((mark, order)) => match carry_out(input, &mark.id, order) {
+    let under_way = match mark.and_then(|mark| Some((mark, find_open_restore(register, mark)?))) {
+        Some((mark, checked)) => match carry_out(input, &mark.id, checked) {
             step @ InPlaceStep::Write { phase: InPlacePhase::GivenUp(_), .. } => return step,
-            step if order.term.is_none() => return step,
+            step if checked.term.is_none() => return step,
             step => Some(step),
         },
         None => decide_rolling_back(input),
@@ -103,16 +103,16 @@ fn nobody_serves(input: &RestoreInput<'_>) -> bool {
     input.observation.nobody_serves(input.view.register, input.take_over_ms)
 }
 
-/// A restore was ordered, and the restored data does not serve yet.
+/// A restore was requested, and the restored data does not serve yet.
 #[must_use]
 pub fn is_restoring(register: &Register) -> bool {
-    register.restore.as_ref().is_some_and(|mark| open_order(register, mark).is_some())
+    register.restore.as_ref().is_some_and(|mark| find_open_restore(register, mark).is_some())
 }
 
-/// The order, as long as the restored data is not there: the holder's member is written down once it serves.
-fn open_order<'a>(register: &Register, mark: &'a RestoreMark) -> Option<&'a RestoreOrder> {
+/// The checked restore, as long as the restored data is not there: the holder's member is written down once it serves.
+fn find_open_restore<'a>(register: &Register, mark: &'a RestoreMark) -> Option<&'a CheckedRestore> {
     let unseen = register.holder.as_ref().is_none_or(|holder| holder.member.is_none());
-    mark.order.as_ref().filter(|order| order.term.is_none_or(|term| term == register.term && unseen))
+    mark.checked.as_ref().filter(|checked| checked.term.is_none_or(|term| term == register.term && unseen))
 }
 
 /// A request that the register does not know yet.
@@ -126,8 +126,8 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
     if moving && !restoring {
         return InPlaceStep::Wait { why: format!("the primary role is moving away from {}", holder.pod) };
     }
-    let order = match input.answer {
-        Some(RestoreAnswer::Possible { backup_id, timeline, stop }) => RestoreOrder {
+    let checked = match input.answer {
+        Some(RestoreAnswer::Possible { backup_id, timeline, stop }) => CheckedRestore {
             backup_id: backup_id.clone(),
             target: stop.as_ref().unwrap_or(&request.question.target).clone(),
             timeline: *timeline,
@@ -148,19 +148,19 @@ fn take_up(input: &RestoreInput<'_>, request: &RestoreRequest, restoring: bool) 
     };
     if restoring || nobody_serves(input) {
         let rollback = Former::observe(input.view).map(|former| (former, FailedAttempts::default()));
-        return begin(input, &request.id, &order, rollback);
+        return begin(input, &request.id, &checked, rollback);
     }
-    match register_restore_ordered(register, &request.id, &order) {
+    match register_restore_requested(register, &request.id, &checked) {
         Some(register) => InPlaceStep::write(register, InPlacePhase::Stopping),
         None => InPlaceStep::Wait { why: format!("the primary role is moving away from {}", holder.pod) },
     }
 }
 
-fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlaceStep {
-    let is_free = nobody_serves(input) && !(order.term.is_some() && restores_without_lease(input));
+fn carry_out(input: &RestoreInput<'_>, id: &str, checked: &CheckedRestore) -> InPlaceStep {
+    let is_free = nobody_serves(input) && !(checked.term.is_some() && restores_without_lease(input));
     let rollback = match input.view.register.rollback() {
-        _ if order.term.is_none() && !is_free => return InPlaceStep::STOPPING,
-        _ if order.term.is_none() => Former::observe(input.view).map(|former| (former, FailedAttempts::default())),
+        _ if checked.term.is_none() && !is_free => return InPlaceStep::STOPPING,
+        _ if checked.term.is_none() => Former::observe(input.view).map(|former| (former, FailedAttempts::default())),
         Some(Rollback::Possible { former, failed_attempts }) => {
             let mut failed_attempts = failed_attempts.clone();
             if is_free {
@@ -176,7 +176,7 @@ fn carry_out(input: &RestoreInput<'_>, id: &str, order: &RestoreOrder) -> InPlac
         return InPlaceStep::write(register_rolled_back(input.view, id, former, &why), InPlacePhase::GivenUp(why));
     }
     let awaits_holder = rollback.as_ref().is_some_and(|(_, failed_attempts)| is_worth_waiting(input, failed_attempts));
-    if is_free && !awaits_holder { begin(input, id, order, rollback) } else { InPlaceStep::RUNNING }
+    if is_free && !awaits_holder { begin(input, id, checked, rollback) } else { InPlaceStep::RUNNING }
 }
 
 /// The holder has come further than any other pod, and has been away only for a short while.
@@ -207,11 +207,11 @@ fn find_withdrawal(input: &RestoreInput<'_>, id: &str) -> Option<String> {
 fn begin(
     input: &RestoreInput<'_>,
     id: &str,
-    order: &RestoreOrder,
+    checked: &CheckedRestore,
     rollback: Option<(Former, FailedAttempts)>,
 ) -> InPlaceStep {
     let Some((pod, uid)) = choose_pod(input) else { return InPlaceStep::RUNNING };
-    let mut next = register_restoring(input.view.register, id, order, &pod, &uid);
+    let mut next = register_restoring(input.view.register, id, checked, &pod, &uid);
     if let Some(mark) = &mut next.restore {
         mark.rollback =
             rollback.map(|(former, failed_attempts)| Box::new(Rollback::Possible { former, failed_attempts }));

@@ -238,7 +238,7 @@ pub fn register_rolled_back(view: &ClusterView<'_>, id: &str, former: &Former, w
 fn mark_taken(register: Register, id: &str, former: &Former, why: &str) -> Register {
     let taken = Rollback::Taken { former: former.clone(), term: register.term, why: why.to_owned() };
     Register {
-        restore: Some(RestoreMark { id: id.to_owned(), order: None, rollback: Some(Box::new(taken)) }),
+        restore: Some(RestoreMark { id: id.to_owned(), checked: None, rollback: Some(Box::new(taken)) }),
         ..register
     }
 }

@@ -7,7 +7,7 @@ use crate::{
         mark::Mark,
         promotions::{find_highest_timeline, present_promotion, register_promoted, remembered},
         quorum::{Quorums, after_promotion, initial_quorum},
-        register::{Handover, Holder, MemberId, Promotion, Register, RestoreMark, RestoreOrder, Term, VoterSet},
+        register::{CheckedRestore, Handover, Holder, MemberId, Promotion, Register, RestoreMark, Term, VoterSet},
         state::RoleState,
     },
     postgres::content::WalPoint,
@@ -138,14 +138,14 @@ pub fn register_forced(register: &Register, pod: &str, pod_uid: &str, member: &M
     held(register, register.seal_term, holder, initial_quorum(acks), None)
 }
 
-/// The register in which the holder is asked to stop, because what it holds is to be replaced as `order` says. None when it
+/// The register in which the holder is asked to stop, because what it holds is to be replaced as `checked` says. None when it
 /// can't be asked now.
 #[must_use]
-pub fn register_restore_ordered(register: &Register, id: &str, order: &RestoreOrder) -> Option<Register> {
+pub fn register_restore_requested(register: &Register, id: &str, checked: &CheckedRestore) -> Option<Register> {
     let holder = register.holder.as_ref()?.pod.clone();
     let next = register_handed_over(register, Some(&holder), &format!("restore {id}"))?;
     Some(Register {
-        restore: Some(mark(id, order, None)),
+        restore: Some(mark(id, checked, None)),
         earlier_restore: register.completed_restore(),
         used_restores: register.list_used_restores(),
         ..next
@@ -155,15 +155,21 @@ pub fn register_restore_ordered(register: &Register, id: &str, order: &RestoreOr
 /// The register in which a pod holds the next term in order to restore it. No data directory of before counts any more, so
 /// nobody is a voter.
 #[must_use]
-pub fn register_restoring(register: &Register, id: &str, order: &RestoreOrder, pod: &str, pod_uid: &str) -> Register {
+pub fn register_restoring(
+    register: &Register,
+    id: &str,
+    checked: &CheckedRestore,
+    pod: &str,
+    pod_uid: &str,
+) -> Register {
     let term = register.seal_term.max(register.term).next();
     let quorum = initial_quorum(register.strictest_acks());
     let next = held(register, term, holder(pod, pod_uid, None), quorum, None);
-    let (restore, earlier_restore) = (Some(mark(id, order, Some(term))), register.completed_restore());
+    let (restore, earlier_restore) = (Some(mark(id, checked, Some(term))), register.completed_restore());
     let (used_restores, mark) = (register.list_used_restores(), Some(Mark::of_new_data(term)));
     let next = Register { failover: None, restore, earlier_restore, used_restores, mark, ..next };
     // The branch that is left may be of a higher number than the one that is followed; the new timeline is above both.
-    match find_highest_timeline(register).max(Some(order.timeline)) {
+    match find_highest_timeline(register).max(Some(checked.timeline)) {
         Some(parent_timeline) => {
             register_promoted(next, Promotion { term, parent_term: register.term, parent_timeline })
         }
@@ -171,8 +177,8 @@ pub fn register_restoring(register: &Register, id: &str, order: &RestoreOrder, p
     }
 }
 
-fn mark(id: &str, order: &RestoreOrder, term: Option<Term>) -> RestoreMark {
-    RestoreMark { id: id.to_owned(), order: Some(RestoreOrder { term, ..order.clone() }), rollback: None }
+fn mark(id: &str, checked: &CheckedRestore, term: Option<Term>) -> RestoreMark {
+    RestoreMark { id: id.to_owned(), checked: Some(CheckedRestore { term, ..checked.clone() }), rollback: None }
 }
 
 /// The register in which the holder is asked to stop and release. None when it can't be asked now.

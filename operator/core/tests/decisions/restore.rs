@@ -133,8 +133,8 @@ fn the_cluster_serves_until_an_instance_has_found_that_it_can_be_done() {
 fn the_holder_stops_first_and_the_next_term_has_no_voter_of_before() {
     let mut scene = Scene::new();
     scene.answer = Some(possible());
-    let ordered = scene.write().clone();
-    assert!(ordered.awaits_restore() && ordered.handover.is_some() && ordered.term == Term(2));
+    let requested = scene.write().clone();
+    assert!(requested.awaits_restore() && requested.handover.is_some() && requested.term == Term(2));
     assert_eq!(scene.decide(), InPlaceStep::STOPPING);
     // The holder is left to stop, whatever stands in the spec meanwhile.
     for request in [None, Some(request("two")), Some(request("one"))] {
@@ -145,7 +145,7 @@ fn the_holder_stops_first_and_the_next_term_has_no_voter_of_before() {
     let begun = scene.write();
     assert_eq!((begun.term, begun.seal_term, begun.released), (Term(3), Term(3), false));
     assert!(begun.quorum.voters.is_empty() && begun.quorum.acks == 1 && begun.pending.is_none());
-    assert_eq!(begun.restore_of_term().map(|order| order.backup_id.as_str()), Some("b"));
+    assert_eq!(begun.restore_of_term().map(|checked| checked.backup_id.as_str()), Some("b"));
     assert!(begun.handover.is_none() && begun.holder.as_ref().is_some_and(|holder| holder.member.is_none()));
     assert_eq!(
         begun.promotions.last().map(|promotion| (promotion.term, promotion.parent_term)),
@@ -184,7 +184,7 @@ fn what_was_carried_out_is_never_carried_out_again() {
 fn an_id_from_before_the_register_is_ignored() {
     let mut scene = Scene::new();
     scene.answer = Some(possible());
-    scene.register.restore = Some(RestoreMark { id: "one".into(), order: None, rollback: None });
+    scene.register.restore = Some(RestoreMark { id: "one".into(), checked: None, rollback: None });
     assert_eq!(scene.decide(), InPlaceStep::Nothing);
 }
 
@@ -210,12 +210,12 @@ fn a_role_that_is_moving_comes_first() {
 }
 
 #[test]
-fn the_position_that_the_check_found_is_ordered_instead_of_the_time() {
+fn the_position_that_the_check_found_is_requested_instead_of_the_time() {
     let mut scene = Scene::new();
     let stop = RecoveryTarget::Lsn(Lsn(7));
     scene.answer =
         Some(RestoreAnswer::Possible { backup_id: "b".into(), timeline: TimelineId(3), stop: Some(stop.clone()) });
-    assert_eq!(scene.write().restore.clone().and_then(|mark| mark.order).map(|order| order.target), Some(stop));
+    assert_eq!(scene.write().restore.clone().and_then(|mark| mark.checked).map(|checked| checked.target), Some(stop));
 }
 
 #[test]
@@ -234,8 +234,8 @@ fn a_restore_that_is_removed_or_replaced_gives_the_former_primary_and_its_voters
         assert_eq!(after.promotions.last().map(|promotion| promotion.parent_term), Some(before.term));
         assert!(after.restore_of_term().is_none() && !after.awaits_restore() && !scene.decide().takes_over());
         scene.register.timeline = Some(TimelineId(4));
-        let is_ordered = matches!(scene.decide(), InPlaceStep::Write { phase: InPlacePhase::Stopping, .. });
-        assert_eq!(is_ordered, scene.request.is_some(), "the new request follows once the former data serves");
+        let is_requested = matches!(scene.decide(), InPlaceStep::Write { phase: InPlacePhase::Stopping, .. });
+        assert_eq!(is_requested, scene.request.is_some(), "the new request follows once the former data serves");
     }
 }
 

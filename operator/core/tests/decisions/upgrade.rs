@@ -5,7 +5,7 @@ use pgherd_core::{
     cluster::{
         in_place::{InPlacePhase, InPlaceStep},
         observation::Observation,
-        register::{MemberId, Register, RestoreOrder, Term, VoterSet},
+        register::{CheckedRestore, MemberId, Register, Term, VoterSet},
         transitions::register_restoring,
         upgrade::{UpgradeInput, decide_upgrade},
     },
@@ -224,8 +224,8 @@ fn a_replica_that_sorts_differently_is_found_without_a_collation_version() {
 /// The register after the holder has completed a restore in place.
 fn restored(register: &Register, timeline: u32) -> Register {
     let (target, timeline) = (RecoveryTarget::Latest, TimelineId(timeline));
-    let order = RestoreOrder { backup_id: "b".into(), target, timeline, term: None };
-    Register { holder: register.holder.clone(), ..register_restoring(register, "r", &order, "c-0", "u0") }
+    let checked = CheckedRestore { backup_id: "b".into(), target, timeline, term: None };
+    Register { holder: register.holder.clone(), ..register_restoring(register, "r", &checked, "c-0", "u0") }
 }
 
 #[test]

@@ -12,9 +12,9 @@ use pgherd_core::{
         former_primary::{CERTAIN_LOSS_WAIT_MS, POSSIBLE_LOSS_WAIT_MS},
         observation::Observation,
         register::{
-            FailoverNote, MemberId, Position, PrimaryStall, Register, RestoreMark, RestoreOrder, Term, VoterSet,
+            CheckedRestore, FailoverNote, MemberId, Position, PrimaryStall, Register, RestoreMark, Term, VoterSet,
         },
-        transitions::{register_regranted, register_restore_ordered, register_sealed},
+        transitions::{register_regranted, register_restore_requested, register_sealed},
     },
     postgres::{
         lsn::Lsn,
@@ -237,15 +237,15 @@ fn the_rules_hold_from_the_moment_at_which_mode_preferred_stops_waiting_for_repl
     assert_eq!((case.winner(&all), case.winner(&all[1..])), (pod(0), WAITS));
 }
 
-fn order(term: Option<Term>) -> RestoreOrder {
-    RestoreOrder { backup_id: "b".into(), target: RecoveryTarget::Latest, timeline: TimelineId(2), term }
+fn checked(term: Option<Term>) -> CheckedRestore {
+    CheckedRestore { backup_id: "b".into(), target: RecoveryTarget::Latest, timeline: TimelineId(2), term }
 }
 
 /// Term 2 began with the restore `mistake`. c-1 has missed it, and c-2 is away.
 fn restored() -> Case {
     let mut case = Case::silent();
     case.register.restore =
-        Some(RestoreMark { id: "mistake".into(), order: Some(order(Some(Term(2)))), rollback: None });
+        Some(RestoreMark { id: "mistake".into(), checked: Some(checked(Some(Term(2)))), rollback: None });
     case.pods.remove("c-2");
     case.pods.get_mut("c-1").expect("the pod").status = Some(InstanceStatus { term: Term(1), ..example::status(1) });
     case.waited_ms = u64::MAX;
@@ -268,9 +268,9 @@ fn a_member_that_missed_a_restore_is_never_promoted() {
 #[test]
 fn a_restore_still_counts_after_a_later_one_was_rolled_back() {
     let mut case = restored();
-    let ordered = register_restore_ordered(&case.register, "later", &order(None)).expect("a register");
+    let requested = register_restore_requested(&case.register, "later", &checked(None)).expect("a register");
     let given_up =
-        Register { restore: Some(RestoreMark { id: "later".into(), order: None, rollback: None }), ..ordered };
+        Register { restore: Some(RestoreMark { id: "later".into(), checked: None, rollback: None }), ..requested };
     case.register = register_regranted(&given_up, "c-0", "u0");
     assert_eq!(case.winner(&[(1, COMPLETE)]), Err(ElectionBlocker::RestoreWouldBeUndone));
     case.register.earlier_restore = None;

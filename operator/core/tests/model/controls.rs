@@ -15,7 +15,7 @@ use super::{
 const ENOUGH: usize = 60_000_000;
 /// So many steps of a run that is visited to its end only by `deep`.
 const SOME: usize = 500_000;
-const NOTHING: Budget = Budget { crashes: 0, recopies: 0, wishes: 0, pauses: 0 };
+const NOTHING: Budget = Budget { crashes: 0, recopies: 0, requests: 0, pauses: 0 };
 
 /// Nothing is found with all rules, and everything was visited. Returns what was reached.
 fn holds(name: &str, bounds: Bounds) -> Vec<&'static str> {
@@ -65,7 +65,7 @@ fn a_second_failover_needs_the_voters_of_the_first() {
 /// The first primary lacks what its successor has committed. That matters once a higher W lets it prove a new set of voters alone.
 #[test]
 fn the_first_primary_stops_counting_when_the_voters_change() {
-    let bounds = Bounds { terms: 3, budget: Budget { wishes: 1, ..NOTHING }, ..Bounds::SMALL };
+    let bounds = Bounds { terms: 3, budget: Budget { requests: 1, ..NOTHING }, ..Bounds::SMALL };
     let name = "two failovers, and W changes";
     assert_reached(&holds(name, bounds), &[PREDECESSOR]);
     needs(name, bounds, Rule::PredecessorForgotten, &[I1, I2]);
@@ -111,7 +111,7 @@ fn a_second_operator_that_is_slow_needs_the_compare_and_swap() {
 
 #[test]
 fn the_user_may_change_w_at_any_time() {
-    let bounds = Bounds { writes: 2, budget: Budget { wishes: 2, ..NOTHING }, ..Bounds::SMALL };
+    let bounds = Bounds { writes: 2, budget: Budget { requests: 2, ..NOTHING }, ..Bounds::SMALL };
     holds("W changes", bounds);
     // Between what a primary applies and what the register says of it, in either order.
     let crash = Bounds { budget: Budget { crashes: 1, ..bounds.budget }, ..bounds };
@@ -123,12 +123,12 @@ fn the_user_may_change_w_at_any_time() {
 #[test]
 fn a_primary_that_may_write_alone_needs_a_successor_with_all_of_its_wal() {
     let bounds =
-        Bounds { pods: 2, is_preferred: true, writes: 2, budget: Budget { wishes: 2, ..NOTHING }, ..Bounds::SMALL };
+        Bounds { pods: 2, is_preferred: true, writes: 2, budget: Budget { requests: 2, ..NOTHING }, ..Bounds::SMALL };
     let name = "the only replica leaves and returns";
     assert_reached(&holds(name, bounds), &[ALONE, FAILOVER]);
     needs(name, bounds, Rule::AllOfHolder, &[I1, I2, I4_SEEN]);
     needs(name, bounds, Rule::AppliedBeforeReplaced, &[I1, I2, I4_SEEN]);
-    let again = Bounds { terms: 3, budget: Budget { crashes: 1, wishes: 1, ..NOTHING }, ..bounds };
+    let again = Bounds { terms: 3, budget: Budget { crashes: 1, requests: 1, ..NOTHING }, ..bounds };
     let name = "two instances, two failovers and a crash";
     holds(name, again);
     needs(name, again, Rule::SmallerAcks, &[I1, I2, I4_SEEN]);
@@ -136,7 +136,7 @@ fn a_primary_that_may_write_alone_needs_a_successor_with_all_of_its_wal() {
 
 #[test]
 fn the_voters_may_follow_the_replicas_at_any_time() {
-    let bounds = Bounds { is_preferred: true, budget: Budget { wishes: 2, ..NOTHING }, ..Bounds::SMALL };
+    let bounds = Bounds { is_preferred: true, budget: Budget { requests: 2, ..NOTHING }, ..Bounds::SMALL };
     let name = "two replicas leave and return";
     assert_reached(&holds(name, bounds), &[ALONE, FAILOVER]);
     needs(name, bounds, Rule::AppliedBeforeReplaced, &[I1, I2, I4_SEEN]);
@@ -144,7 +144,7 @@ fn the_voters_may_follow_the_replicas_at_any_time() {
 
 #[test]
 fn a_replica_whose_replay_lags_may_lose_its_vote_at_any_time_and_the_last_one_keeps_it() {
-    let budget = Budget { wishes: 2, ..NOTHING };
+    let budget = Budget { requests: 2, ..NOTHING };
     let bounds = Bounds { is_preferred: true, unfit_ones_lag: true, budget, ..Bounds::SMALL };
     let name = "the replay of two replicas lags in turn";
     assert_reached(&holds(name, bounds), &[WITHOUT_LAGGING, FAILOVER]);
@@ -156,7 +156,7 @@ fn a_replica_whose_replay_lags_may_lose_its_vote_at_any_time_and_the_last_one_ke
 fn a_restart_in_place_needs_no_election_but_the_compare_and_swap() {
     let bounds = Bounds { restarts: true, terms: 3, ..Bounds::SMALL };
     assert_reached(&holds("restarts in place and failovers", bounds), &[CONTINUED, FAILOVER]);
-    let budget = Budget { wishes: 1, ..NOTHING };
+    let budget = Budget { requests: 1, ..NOTHING };
     let alone = Bounds { pods: 2, is_preferred: true, writes: 2, budget, ..bounds };
     assert_reached(&holds("a restart in place of a primary that may write alone", alone), &[CONTINUED, ALONE]);
     let (name, script): (_, &[&[_]]) = ("a restart in place and a slow operator", &[scripts::A_LATE_END_OF_A_RESTART]);

@@ -3,7 +3,7 @@
 use super::{controls::is_safe, rules::Bounds, scripts, state::Budget};
 
 const STEPS: usize = 10_000_000;
-const ONE_EACH: Budget = Budget { crashes: 1, recopies: 1, wishes: 0, pauses: 1 };
+const ONE_EACH: Budget = Budget { crashes: 1, recopies: 1, requests: 0, pauses: 1 };
 
 #[test]
 #[ignore = "takes minutes; make model T=deep"]
@@ -30,18 +30,18 @@ fn deep_four_pods() {
 #[test]
 #[ignore = "takes minutes; make model T=deep"]
 fn deep_w_changes_while_the_primary_does() {
-    let wishes = Budget { crashes: 0, recopies: 0, pauses: 0, wishes: 2 };
-    is_safe("W changes", Bounds { terms: 3, writes: 2, budget: wishes, ..Bounds::SMALL }, STEPS);
+    let requests = Budget { crashes: 0, recopies: 0, pauses: 0, requests: 2 };
+    is_safe("W changes", Bounds { terms: 3, writes: 2, budget: requests, ..Bounds::SMALL }, STEPS);
 }
 
 #[test]
 #[ignore = "takes minutes; make model T=deep"]
 fn deep_the_voters_follow_the_replicas_while_the_primary_changes() {
-    let budget = Budget { crashes: 1, recopies: 0, pauses: 0, wishes: 1 };
+    let budget = Budget { crashes: 1, recopies: 0, pauses: 0, requests: 1 };
     let bounds = Bounds { is_preferred: true, terms: 3, writes: 2, lone_timelines: true, budget, ..Bounds::SMALL };
     is_safe("Preferred, W = 1", bounds, STEPS);
     is_safe("Preferred, W = 2", Bounds { acks: 2, ..bounds }, STEPS);
-    let budget = Budget { wishes: 2, ..ONE_EACH };
+    let budget = Budget { requests: 2, ..ONE_EACH };
     is_safe("Preferred, two pods", Bounds { pods: 2, terms: 4, budget, ..bounds }, STEPS);
 }
 

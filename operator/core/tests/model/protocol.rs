@@ -36,7 +36,7 @@ pub(crate) enum Action {
     /// Its write arrives.
     Resume,
     /// The user wants another W.
-    Wish(u8),
+    Request(u8),
     /// The operator finds the replicas of these pods unfit, and all others fit.
     Doubt(u8),
 }
@@ -66,13 +66,13 @@ impl Protocol {
         Some(())
     }
 
-    fn wish(state: &mut State, acks: u8) -> Option<()> {
-        state.left.wishes = state.left.wishes.checked_sub(1)?;
+    fn request(state: &mut State, acks: u8) -> Option<()> {
+        state.left.requests = state.left.requests.checked_sub(1)?;
         (state.desired != acks).then(|| state.desired = acks)
     }
 
     fn doubt(state: &mut State, pods: u8) -> Option<()> {
-        state.left.wishes = state.left.wishes.checked_sub(1)?;
+        state.left.requests = state.left.requests.checked_sub(1)?;
         (state.unfit != pods).then(|| state.unfit = pods)
     }
 
@@ -147,10 +147,10 @@ impl Model for Protocol {
         if state.paused.is_some() {
             actions.push(Action::Resume);
         }
-        match (state.left.wishes, self.bounds.is_preferred) {
+        match (state.left.requests, self.bounds.is_preferred) {
             (0, _) => {}
             (_, true) => actions.extend((0..1 << self.bounds.pods).map(Action::Doubt)),
-            (_, false) => actions.extend((0..self.bounds.pods).map(Action::Wish)),
+            (_, false) => actions.extend((0..self.bounds.pods).map(Action::Request)),
         }
     }
 
@@ -163,7 +163,7 @@ impl Model for Protocol {
             Action::Operator(operation) => self.operate(&mut state, operation),
             Action::Pause(operation) => self.pause(&mut state, operation),
             Action::Resume => self.resume(&mut state),
-            Action::Wish(acks) => Self::wish(&mut state, acks),
+            Action::Request(acks) => Self::request(&mut state, acks),
             Action::Doubt(pods) => Self::doubt(&mut state, pods),
         }?;
         replication::settle(self, &mut state);

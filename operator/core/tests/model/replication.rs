@@ -46,7 +46,7 @@ pub(crate) fn settle(protocol: &Protocol, state: &mut State) {
         primary.passed |= state.flushed(pod, set, primary.barrier, term) >= acks;
         primary.admission = primary.admission.filter(|admission| state.flushed(pod, set, *admission, term) < acks);
         primary.visible |= acknowledged;
-        let steady = protocol.bounds.budget.wishes == 0 || protocol.bounds.is_preferred;
+        let steady = protocol.bounds.budget.requests == 0 || protocol.bounds.is_preferred;
         if acknowledged != 0 && (steady || (acks > 0 && register.quorum.acks > 0)) {
             state.acked |= acknowledged;
             state.late |= is_over(protocol, state, member.promoted);

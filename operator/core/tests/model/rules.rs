@@ -79,7 +79,7 @@ impl Bounds {
         restarts: false,
         terms: 2,
         writes: 1,
-        budget: Budget { crashes: 0, recopies: 0, wishes: 0, pauses: 0 },
+        budget: Budget { crashes: 0, recopies: 0, requests: 0, pauses: 0 },
         lone_timelines: false,
         script: &[],
         voters: 0b11110,

@@ -183,7 +183,7 @@ pub(crate) struct Budget {
     pub(crate) crashes: u8,
     pub(crate) recopies: u8,
     /// Changes of W by the user, or in mode `Preferred` changes of the replicas that are fit.
-    pub(crate) wishes: u8,
+    pub(crate) requests: u8,
     /// Operators that stop between the decision and the write.
     pub(crate) pauses: u8,
 }

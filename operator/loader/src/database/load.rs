@@ -18,7 +18,7 @@ use super::{Site, pace::Shares, sessions::Session};
 use crate::{
     LoadError,
     control::Folder,
-    order::{Order, Report, State},
+    protocol::{Report, StartRequest, State},
     schema::{self, Encoding, Object, Sandbox, parse_objects},
 };
 
@@ -36,7 +36,7 @@ pub(super) enum Side {
 pub(super) struct Load<'a> {
     pub site: &'a Site,
     pub folder: &'a Folder,
-    pub order: &'a Order,
+    pub request: &'a StartRequest,
     passfile: PathBuf,
     report: RefCell<Report>,
     shares: Cell<Shares>,
@@ -50,12 +50,12 @@ pub(super) struct Load<'a> {
 }
 
 impl<'a> Load<'a> {
-    pub(super) fn new(site: &'a Site, folder: &'a Folder, order: &'a Order) -> Result<Self, LoadError> {
+    pub(super) fn new(site: &'a Site, folder: &'a Folder, request: &'a StartRequest) -> Result<Self, LoadError> {
         Ok(Self {
             site,
             folder,
-            order,
-            passfile: folder.write("pgpass", order.copy.render_secret().as_bytes())?,
+            request,
+            passfile: folder.write("pgpass", request.copy.render_secret().as_bytes())?,
             report: RefCell::new(folder.read_json("report")?),
             shares: Cell::default(),
             is_free: watch::Sender::new(true),
@@ -66,7 +66,7 @@ impl<'a> Load<'a> {
     }
 
     pub(super) fn name(&self) -> &str {
-        &self.order.name
+        &self.request.name
     }
 
     pub(super) fn change_report(&self, change: impl FnOnce(&mut Report)) -> Result<(), LoadError> {
@@ -140,7 +140,9 @@ impl<'a> Load<'a> {
     pub(super) async fn open_reader(&self, side: Side) -> Result<Session, LoadError> {
         let settings = [schema::SETTINGS.as_slice(), &PORTABLE_VALUES, &READING].concat();
         match side {
-            Side::Copy => Session::with_copy(self.site, &self.order.copy, &self.order.wish.database, &settings).await,
+            Side::Copy => {
+                Session::with_copy(self.site, &self.request.copy, &self.request.wanted.database, &settings).await
+            }
             Side::Loaded => Session::with_primary(self.site, self.name(), self.name(), &settings).await,
         }
     }
@@ -165,8 +167,8 @@ impl<'a> Load<'a> {
         let text = |path: &PathBuf| path.display().to_string();
         let (server, mut parameters) = match side {
             Side::Copy => {
-                let own = [("dbname", self.order.wish.database.clone()), ("passfile", text(&self.passfile))];
-                (Session::COPY, [self.order.copy.list_parameters(), own.into()].concat())
+                let own = [("dbname", self.request.wanted.database.clone()), ("passfile", text(&self.passfile))];
+                (Session::COPY, [self.request.copy.list_parameters(), own.into()].concat())
             }
             Side::Loaded => {
                 let address = [("host", text(&self.site.socket)), ("port", self.site.port.to_string())];

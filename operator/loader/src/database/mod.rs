@@ -25,7 +25,7 @@ use self::{load::Load, pace::Machine, sessions::Session};
 use crate::{
     LoadError,
     control::Folder,
-    order::{NAME_PREFIX, Order, Report, State},
+    protocol::{NAME_PREFIX, Report, StartRequest, State},
 };
 
 /// A loaded database waits this long for a command that swaps it in.
@@ -46,17 +46,17 @@ pub struct Site {
     pub tls: Option<MakeRustlsConnect>,
 }
 
-/// Carries out the order of the load with this name. `measure` tells how full the primary's memory and volumes are.
+/// Carries out the request of the load with this name. `measure` tells how full the primary's memory and volumes are.
 ///
 /// # Errors
 /// Only if the load's folder can't be used. All else is in its report.
 pub async fn run(site: &Site, name: &str, measure: &dyn Fn() -> Machine) -> Result<(), LoadError> {
     let folder = Folder::new(site, name)?;
     let _lock = folder.take_lock()?;
-    let order: Order = folder.read_json("order")?;
-    let Order { wish, left, notes, .. } = order.clone();
-    folder.write_json("report", &Report { name: name.to_owned(), wish, left, notes, ..Report::default() })?;
-    let load = Load::new(site, &folder, &order)?;
+    let request: StartRequest = folder.read_json("order")?;
+    let StartRequest { wanted, left, notes, .. } = request.clone();
+    folder.write_json("report", &Report { name: name.to_owned(), wanted, left, notes, ..Report::default() })?;
+    let load = Load::new(site, &folder, &request)?;
     let mut state = match keep(&load, measure).await {
         Ok(state) => state,
         Err(error) => State::Failed(error.to_string()),

@@ -14,7 +14,7 @@ use tokio_postgres::{
 };
 
 use super::Site;
-use crate::{LoadError, order::CopyLogin, schema::Encoding};
+use crate::{LoadError, protocol::CopyLogin, schema::Encoding};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The first probe for a copy that has vanished is sent after this time, and each further one too.

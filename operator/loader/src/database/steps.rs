@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     LoadError,
-    order::State,
+    protocol::State,
     schema::{Encoding, FACTS, Facts, Stage},
 };
 
@@ -42,7 +42,7 @@ pub(super) async fn load_and_prove(load: &Load<'_>) -> Result<State, LoadError> 
     let mut definer = Definer::new(load, &objects, &facts, &encoding, inventory.count_partitions());
     definer.run_stage("creating the tables", Stage::BeforeRows).await?;
     blockers.extend(definer.take_failures());
-    if !blockers.is_empty() && !load.order.is_partly_enough {
+    if !blockers.is_empty() && !load.request.is_partly_enough {
         return Ok(State::Refused(blockers));
     }
     let mut notes = inventory.keep_present(&load.open_writer().await?).await?;

@@ -1,4 +1,4 @@
-//! The order for the cutover of a migration. Pure.
+//! The request for the cutover of a migration. Pure.
 
 use pgherd_crds::v1alpha1::postgres_cluster::{Migration, MigrationPhase, MigrationStatus, WritesGo};
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::{cli::MoveWrites, diagnosis::is_unread, objects::Cluster};
 
 #[derive(Clone, Debug)]
-pub(crate) struct MoveOrder {
+pub(crate) struct CutoverRequest {
     pub to: WritesGo,
     /// The fields of `spec.migration` that it sets.
     fields: Value,
@@ -14,7 +14,7 @@ pub(crate) struct MoveOrder {
     before: (Option<WritesGo>, Option<bool>),
 }
 
-impl MoveOrder {
+impl CutoverRequest {
     pub(crate) fn new(call: &MoveWrites, spec: &Migration, status: &MigrationStatus) -> Self {
         let to = if call.back { WritesGo::Source } else { WritesGo::Here };
         let mut fields = json!({"writes": to});
@@ -53,7 +53,7 @@ impl MoveOrder {
     }
 
     /// The operator has said that it waits, so it would perform the cutover later. Without an answer, the cutover may be under way, and taking
-    /// the order back would cause a second cutover. A cutover that has failed is not repeated anyway.
+    /// the request back would cause a second cutover. A cutover that has failed is not repeated anyway.
     pub(super) fn is_open(&self, cluster: &Cluster) -> bool {
         let Some(spec) = &cluster.spec.migration else { return false };
         let is_ours = spec.writes == Some(self.to)

@@ -7,14 +7,14 @@ mod tests;
 
 use pgherd_crds::v1alpha1::postgres_cluster::{MigrationPhase, MigrationStatus, WritesGo};
 
-use self::judge::{Effect, describe_end, describe_move, find_dry_exit_code, judge_end, judge_move, refuse_order};
+use self::judge::{Effect, describe_end, describe_move, find_dry_exit_code, judge_end, judge_move, refuse_request};
 use super::gitops::refuse_if_managed;
 use crate::{
     api::CLUSTERS,
     cli::{Change, MoveWrites},
     error::{DONE, Error, Result},
     objects::Cluster,
-    request::{MoveOrder, Request},
+    request::{CutoverRequest, Request},
     screens::migration::list_remarks,
     session::Session,
     terminal, wait,
@@ -29,13 +29,13 @@ pub(crate) async fn run(session: &Session, call: &MoveWrites) -> Result<i32> {
     }
     let spec = cluster.spec.migration.as_ref();
     let spec = spec.ok_or_else(|| Error::Refused(format!("{name} has no spec.migration.")))?;
-    let order = MoveOrder::new(call, spec, &status);
-    if order.is_done(&status) && spec.writes.unwrap_or_default() == order.to {
+    let cutover = CutoverRequest::new(call, spec, &status);
+    if cutover.is_done(&status) && spec.writes.unwrap_or_default() == cutover.to {
         session.say(&format!("The writes are {} already.", if call.back { "on the source" } else { "here" }))?;
         return session.finish(&cluster);
     }
-    refuse_order(&order, &status)?;
-    let (request, effect) = (Request::MoveWrites(order.clone()), describe_move(call, &status));
+    refuse_request(&cutover, &status)?;
+    let (request, effect) = (Request::MoveWrites(cutover.clone()), describe_move(call, &status));
     request.check(&cluster)?;
     if call.change.dry_run {
         session.say(&effect.text)?;
@@ -44,8 +44,8 @@ pub(crate) async fn run(session: &Session, call: &MoveWrites) -> Result<i32> {
         return Ok(find_dry_exit_code(call, &cluster));
     }
     submit(session, &call.change, &cluster, &request, &effect).await?;
-    let cluster = wait::follow(session, CLUSTERS, name, async |cluster| judge_move(&order, cluster)).await?;
-    if order.to == WritesGo::Here {
+    let cluster = wait::follow(session, CLUSTERS, name, async |cluster| judge_move(&cutover, cluster)).await?;
+    if cutover.to == WritesGo::Here {
         let next = session.style().command(&format!("kubectl pgherd move-writes {name} --finish"));
         session
             .say(&format!("Point your applications at {name}-rw. When you no longer need the source, run: {next}"))?;

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 pub(super) use self::progress::judge_promotion;
 use self::{
     checks::{check_pair, check_standby, describe_reached, find_reached},
-    control_data::{follows_server, read_demand},
+    control_data::{follows_server, read_promotion_target},
     losses::{UNKNOWN_LOSSES, observe_losses},
     preflight::observe_findings,
     progress::judge_demotion,
@@ -28,7 +28,7 @@ use crate::{
     error::{Error, Result},
     exec::{EXEC, Instance},
     objects::{Cluster, Text},
-    request::{Demand, Request, build_excerpt, patch_promote},
+    request::{PromotionTarget, Request, build_excerpt, patch_promote},
     session::Session,
     terminal, time, wait,
 };
@@ -55,30 +55,30 @@ async fn take_over(session: &Session, call: &TakeOver, standby: &Cluster) -> Res
         print_promotion_for_git(session, standby)?;
     }
     check_standby(standby)?;
-    let demand = match (&call.handover, &call.reached) {
+    let target = match (&call.handover, &call.reached) {
         // The source still serves, so it has no control data to give.
         (None, None)
             if change.dry_run && follows_server(standby) && call.control_data.is_none() && !call.is_regional() =>
         {
-            Demand::ControlData("CONTROL DATA".to_owned())
+            PromotionTarget::ControlData("CONTROL DATA".to_owned())
         }
         (_, None) if call.control_data.is_some() || follows_server(standby) => {
-            let demand = read_demand(standby, call.control_data.as_deref())?;
-            preflight::check_control_data(call, standby, &demand)?;
-            demand
+            let target = read_promotion_target(standby, call.control_data.as_deref())?;
+            preflight::check_control_data(call, standby, &target)?;
+            target
         }
-        (Some(token), _) => Demand::DemotionToken(token.trim().to_owned()),
-        (None, Some(text)) => Demand::Reached(time::parse_moment("--reached", "", text, &now)?),
+        (Some(token), _) => PromotionTarget::DemotionToken(token.trim().to_owned()),
+        (None, Some(text)) => PromotionTarget::Reached(time::parse_moment("--reached", "", text, &now)?),
         (None, None) if call.is_regional() => {
             return run_move(session, call, standby, &connect_source(session, call).await?).await;
         }
-        (None, None) => Demand::Reached(find_reached(standby)?),
+        (None, None) => PromotionTarget::Reached(find_reached(standby)?),
     };
     if change.dry_run {
-        return session.print_object(&Request::Promote(demand).build_patch(standby));
+        return session.print_object(&Request::Promote(target).build_patch(standby));
     }
-    confirm_promotion(session, call, standby, &demand).await?;
-    finish(session, call, &promote(session, standby, demand).await?)
+    confirm_promotion(session, call, standby, &target).await?;
+    finish(session, call, &promote(session, standby, target).await?)
 }
 
 /// Refuses a change that Argo CD or Flux could undo. `session` is the one that reaches the cluster.
@@ -109,7 +109,7 @@ async fn run_move(session: &Session, call: &TakeOver, standby: &Cluster, at_sour
     check_pair(&source, standby)?;
     let demote = Request::Demote { instances: source.spec.instances };
     let is_being_demoted = demote.is_open(&source);
-    let later = Request::Promote(Demand::DemotionToken("TOKEN".to_owned()));
+    let later = Request::Promote(PromotionTarget::DemotionToken("TOKEN".to_owned()));
     if !is_being_demoted {
         demote.check(&source)?;
     }
@@ -151,11 +151,11 @@ async fn resume_move(
     source: &Cluster,
 ) -> Result<i32> {
     build_note(source, standby, Stage::Given)?;
-    let demand = Demand::DemotionToken(source.status.handover.text().to_owned());
+    let target = PromotionTarget::DemotionToken(source.status.handover.text().to_owned());
     if call.change.dry_run {
-        return session.print_object(&Request::Promote(demand).build_patch(standby));
+        return session.print_object(&Request::Promote(target).build_patch(standby));
     }
-    confirm_promotion(session, call, standby, &demand).await?;
+    confirm_promotion(session, call, standby, &target).await?;
     promote_with_token(session, call, standby, &at_source.api, source).await
 }
 
@@ -198,23 +198,28 @@ async fn confirm_move(
     terminal::confirm_loss(change, effect.trim_end()).await
 }
 
-async fn confirm_promotion(session: &Session, call: &TakeOver, standby: &Cluster, demand: &Demand) -> Result<()> {
+async fn confirm_promotion(
+    session: &Session,
+    call: &TakeOver,
+    standby: &Cluster,
+    target: &PromotionTarget,
+) -> Result<()> {
     let change = &call.change;
-    check_sync(session, call, standby, &Request::Promote(demand.clone())).await?;
+    check_sync(session, call, standby, &Request::Promote(target.clone())).await?;
     session.api.require("patch", CLUSTERS, &change.name).await?;
-    let effect = match demand {
-        Demand::Reached(_) if follows_server(standby) => {
+    let effect = match target {
+        PromotionTarget::Reached(_) if follows_server(standby) => {
             "It takes writes without any check, and later commits of the source can be LOST. This does NOT stop the source: make sure that \
              no client writes to it. For a move without loss, use --control-data."
         }
-        Demand::ControlData(_) => {
+        PromotionTarget::ControlData(_) => {
             "It takes writes once it has proved that it has every commit. The source must NOT start as a primary again."
         }
-        Demand::Reached(_) => {
+        PromotionTarget::Reached(_) => {
             "It takes writes, and later commits of the source can be LOST. This does NOT stop the source: make sure that no client \
              writes to it. For a move without loss, add --from-context."
         }
-        Demand::DemotionToken(_) => {
+        PromotionTarget::DemotionToken(_) => {
             "It takes writes once it has proved that it has every commit of the demoted source."
         }
     };
@@ -234,7 +239,8 @@ async fn promote_with_token(
         print_for_git(session, &source.json, &Request::Demote { instances: 0 }.build_patch(source))?;
     }
     note_token(source_api, source.name(), standby, Stage::Given).await?;
-    let promoted = promote(session, standby, Demand::DemotionToken(source.status.handover.text().to_owned())).await?;
+    let promoted =
+        promote(session, standby, PromotionTarget::DemotionToken(source.status.handover.text().to_owned())).await?;
     if let Err(error) = note_token(source_api, source.name(), standby, Stage::Used).await {
         terminal::warn(&format!(
             "The regional switchover is complete, but the source could not be told that its token is used. {error}"
@@ -244,13 +250,13 @@ async fn promote_with_token(
 }
 
 /// Returns the cluster once it takes writes.
-async fn promote(session: &Session, standby: &Cluster, demand: Demand) -> Result<Cluster> {
-    if !demand.is_set(standby) {
-        session.submit(standby, &Request::Promote(demand.clone())).await?;
+async fn promote(session: &Session, standby: &Cluster, target: PromotionTarget) -> Result<Cluster> {
+    if !target.is_set(standby) {
+        session.submit(standby, &Request::Promote(target.clone())).await?;
     }
     let status = session.style().command(&format!("kubectl pgherd status {}", standby.name()));
     session.note_unfinished(format!("The promotion goes on: {status}"));
-    let judge = async |standby: &Cluster| judge_promotion(standby, &demand, &session.now());
+    let judge = async |standby: &Cluster| judge_promotion(standby, &target, &session.now());
     wait::follow(session, CLUSTERS, standby.name(), judge).await
 }
 

@@ -15,7 +15,7 @@ use pgherd_backup::{
 };
 use pgherd_controllers::{
     job_api::verification::{
-        config::DumpOrder,
+        config::DumpRequest,
         outcome::{DumpSummary, ERROR_CHARS, FailedDatabases},
     },
     telemetry::error_chain,
@@ -49,22 +49,22 @@ enum Content<'a> {
 pub async fn dump_by_restore(
     store: &ObjectStore,
     trial: &Trial,
-    order: &DumpOrder,
+    request: &DumpRequest,
     cancel: CancellationToken,
 ) -> Result<DumpSummary, VerifyError> {
     let location = &trial.location.cluster;
     // First, so that runs that keep failing don't fill the store.
-    if let Err(error) = prune_dumps(store, location, &order.schedule, None).await {
+    if let Err(error) = prune_dumps(store, location, &request.schedule, None).await {
         tracing::warn!(error = error_chain(&error), "failed to remove the remains of earlier dumps");
     }
     let (_, (record, failure)) = restore_and_start(store, trial, Vec::new(), cancel, async |server, backup, _| {
-        let mut writer = DumpWriter::new(store, location, &order.schedule, backup, Timestamp::now())?;
-        let failure = dump_files(trial, server, order, &mut writer).await?;
+        let mut writer = DumpWriter::new(store, location, &request.schedule, backup, Timestamp::now())?;
+        let failure = dump_files(trial, server, request, &mut writer).await?;
         Ok((writer.commit().await?, failure))
     })
     .await?;
-    let keep = order.keep_last.map(|count| (&record, count as usize));
-    let pruned = prune_dumps(store, location, &order.schedule, keep).await;
+    let keep = request.keep_last.map(|count| (&record, count as usize));
+    let pruned = prune_dumps(store, location, &request.schedule, keep).await;
     Ok(DumpSummary {
         databases: record.files.iter().filter(|file| file.database.is_some()).count() as u64,
         bytes: record.files.iter().map(|file| file.bytes).sum(),
@@ -79,13 +79,13 @@ pub async fn dump_by_restore(
 async fn dump_files(
     trial: &Trial,
     server: &mut ScratchServer,
-    order: &DumpOrder,
+    request: &DumpRequest,
     writer: &mut DumpWriter,
 ) -> Result<Option<VerifyError>, VerifyError> {
     let found = observe_databases(server).await?;
     let maintenance = found.iter().find(|database| database.is_maintenance);
     dump_file(trial, server, Content::Roles(maintenance.map_or("UTF8", |database| &database.encoding)), writer).await?;
-    let names: Vec<&String> = match &order.databases {
+    let names: Vec<&String> = match &request.databases {
         Some(named) => named.iter().collect(),
         None => found.iter().filter(|database| !database.is_template).map(|database| &database.name).collect(),
     };

@@ -65,7 +65,7 @@ pub fn run_dump(config_file: &Path) -> Result<ExitCode, Box<dyn Error>> {
         config_file,
         |config: &DumpJobConfig| &config.restore,
         async |config, store, cancel| {
-            unless_stalled(dump_by_restore(store, &build_trial(&config.restore)?, &config.order, cancel)).await
+            unless_stalled(dump_by_restore(store, &build_trial(&config.restore)?, &config.request, cancel)).await
         },
     )
 }

@@ -34,7 +34,7 @@ pub async fn locate_commits_aside(
     }
     let lineage = read_lineage(directory);
     if lineage.system_id != register.system_id {
-        // An upgrade carries every commit over, and only a user orders its rollback.
+        // An upgrade carries every commit over, and only a user requests its rollback.
         return lineage.belongs_to(register).then_some(Whereabouts::Unneeded);
     }
     let local = LocalState::read(directory).ok().flatten();

@@ -24,8 +24,8 @@ const MOST_BRAKES: usize = 4;
 /// A brake acts again after so many more bytes. The watching thread may have been continuing the sessions just then.
 const FURTHER_GROWTH: u64 = 2 << 20;
 
-/// What a brake does until the next order.
-struct Order {
+/// What a brake does until the next request.
+struct BrakeRequest {
     inventory: ProcessInventory,
     /// It stops the sessions above so many used bytes. With None, it makes one dry run of that, and then rests.
     threshold: Option<u64>,
@@ -35,7 +35,7 @@ type BrakeThread<'scope> = ScopedJoinHandle<'scope, io::Result<()>>;
 
 /// The watching thread's end of the brakes.
 pub(super) struct Brakes<'scope> {
-    threads: Vec<(Sender<Arc<Order>>, BrakeThread<'scope>)>,
+    threads: Vec<(Sender<Arc<BrakeRequest>>, BrakeThread<'scope>)>,
     stopped: Receiver<Paused>,
     threshold: Option<u64>,
 }
@@ -45,12 +45,12 @@ impl<'scope> Brakes<'scope> {
     pub(super) fn start(scope: &'scope Scope<'scope, '_>) -> io::Result<Self> {
         let ((hand_over, stopped), mut threads) = (mpsc::channel(), Vec::new());
         for processor in os::list_processors().into_iter().take(MOST_BRAKES) {
-            let ((orders, received), hand_over, watcher) = (mpsc::channel(), hand_over.clone(), thread::current());
+            let ((requests, received), hand_over, watcher) = (mpsc::channel(), hand_over.clone(), thread::current());
             let thread = thread::Builder::new().name("memory-brake".into()).spawn_scoped(scope, move || {
                 os::stay_on_processor(processor);
                 keep_braking(&received, &hand_over, &watcher)
             })?;
-            threads.push((orders, thread));
+            threads.push((requests, thread));
         }
         Ok(Self { threads, stopped, threshold: None })
     }
@@ -65,16 +65,16 @@ impl<'scope> Brakes<'scope> {
         Ok(has_acted)
     }
 
-    /// Sends an order if the threshold has changed, or if `has_news`. False if a brake has ended.
-    pub(super) fn order(&mut self, inventory: &ProcessInventory, threshold: Option<u64>, has_news: bool) -> bool {
+    /// Sends a request if the threshold has changed, or if `has_news`. False if a brake has ended.
+    pub(super) fn request(&mut self, inventory: &ProcessInventory, threshold: Option<u64>, has_news: bool) -> bool {
         if threshold == self.threshold && !has_news {
             return true;
         }
         // At rest, one dry run is enough to keep the code of all brakes in memory.
         let count = if threshold.or(self.threshold).is_some() { MOST_BRAKES } else { 1 };
         self.threshold = threshold;
-        let order = Arc::new(Order { inventory: inventory.clone(), threshold });
-        self.threads.iter().take(count).all(|(orders, _)| orders.send(Arc::clone(&order)).is_ok())
+        let request = Arc::new(BrakeRequest { inventory: inventory.clone(), threshold });
+        self.threads.iter().take(count).all(|(requests, _)| requests.send(Arc::clone(&request)).is_ok())
     }
 
     /// Ends the threads, and continues the sessions that they have stopped.
@@ -85,15 +85,19 @@ impl<'scope> Brakes<'scope> {
     }
 }
 
-fn keep_braking(orders: &Receiver<Arc<Order>>, hand_over: &Sender<Paused>, watcher: &Thread) -> io::Result<()> {
+fn keep_braking(
+    requests: &Receiver<Arc<BrakeRequest>>,
+    hand_over: &Sender<Paused>,
+    watcher: &Thread,
+) -> io::Result<()> {
     let (began, mut pace) = (Instant::now(), Pace::default());
-    let Ok(mut order) = orders.recv() else { return Ok(()) };
-    let mut threshold = order.threshold;
+    let Ok(mut request) = requests.recv() else { return Ok(()) };
+    let mut threshold = request.threshold;
     loop {
-        for newer in orders.try_iter() {
-            (threshold, order) = (newer.threshold, newer);
+        for newer in requests.try_iter() {
+            (threshold, request) = (newer.threshold, newer);
         }
-        let ProcessInventory { group, processes, .. } = &order.inventory;
+        let ProcessInventory { group, processes, .. } = &request.inventory;
         let (memory, now) = (measure(group, processes)?, began.elapsed());
         if threshold.is_some_and(|threshold| memory.used > threshold) {
             let mut paused = Paused::new();
@@ -107,8 +111,8 @@ fn keep_braking(orders: &Receiver<Arc<Order>>, hand_over: &Sender<Paused>, watch
             // The kernel evicts unused code as fast as the sessions grow.
             Paused::for_dry_run().stop(&processes.list_sessions())?;
         }
-        match orders.recv_timeout(threshold.map_or(Duration::MAX, |_| pace.decide_interval(memory, now))) {
-            Ok(newer) => (threshold, order) = (newer.threshold, newer),
+        match requests.recv_timeout(threshold.map_or(Duration::MAX, |_| pace.decide_interval(memory, now))) {
+            Ok(newer) => (threshold, request) = (newer.threshold, newer),
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         }

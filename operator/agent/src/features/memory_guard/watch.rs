@@ -69,7 +69,7 @@ pub(super) fn watch(inventory: ProcessInventory, helpers: &Helpers, brakes: &mut
         }
         // The brakes must be ready before the sessions continue.
         let threshold = watch.pause.threshold(memory).filter(|_| pace.is_hurried(now));
-        if !brakes.order(&watch.inventory, threshold, is_new || has_braked) {
+        if !brakes.request(&watch.inventory, threshold, is_new || has_braked) {
             return Ok(());
         }
         if !watch.pause.is_on() {

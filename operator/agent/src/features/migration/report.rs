@@ -28,7 +28,7 @@ pub(super) struct Situation {
     pub(super) progress: Vec<String>,
     /// What the user should know, but keeps nothing from happening.
     pub(super) notes: Vec<String>,
-    /// What keeps failing until the user acts, with or without an order to move.
+    /// What keeps failing until the user acts, with or without a request for a cutover.
     pub(super) failure: Option<String>,
     /// The same for a cutover that has failed, or a stream that is lost. Removing the cause does not end it.
     pub(super) error: Option<String>,
@@ -38,7 +38,7 @@ pub(super) struct Situation {
     /// The data that is not replicated would lengthen the pause by more than the user accepts.
     pub(super) is_too_slow: bool,
     /// A cutover is requested.
-    pub(super) is_ordered: bool,
+    pub(super) is_requested: bool,
     /// It is about to happen in spite of all blockers.
     pub(super) is_forced: bool,
 }
@@ -58,7 +58,7 @@ impl Situation {
         memory: &mut MigrationMemory,
     ) -> MigrationReport {
         let mut failures = Vec::from_iter(self.error.iter().chain(&self.failure).cloned());
-        failures.extend(self.blockers.describe_blockers().filter(|_| self.is_ordered));
+        failures.extend(self.blockers.describe_blockers().filter(|_| self.is_requested));
         let is_failing = !failures.is_empty() && !self.is_forced;
         let missing = journal.forced.as_ref().map(|forced| forced.missing.clone());
         let sentences = [

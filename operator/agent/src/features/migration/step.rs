@@ -11,7 +11,7 @@ use super::{
     proof,
     report::Situation,
     servers::{
-        journal::{Attempt, Journal, Order},
+        journal::{Attempt, CutoverRequest, Journal},
         leader::{Leader, find_leader},
         objects::{Stage, note_arrival, observe_stage},
         pair::Pair,
@@ -43,10 +43,10 @@ pub(super) async fn take_step(
     [theirs, ours]: [&Side; 2],
     memory: &mut MigrationMemory,
 ) -> Result<MigrationReport, MigrationError> {
-    let (mut journal, order) = (Journal::read(ours).await?, Order::of(plan.request));
-    let wants_us = order.goal == MigrationGoal::Here;
+    let (mut journal, requested) = (Journal::read(ours).await?, CutoverRequest::of(plan.request));
+    let wants_us = requested.goal == MigrationGoal::Here;
     let wanted = Pair { agent, plan, theirs, ours, we_lead: wants_us };
-    if journal.attempt == Some(Attempt::Opening(order))
+    if journal.attempt == Some(Attempt::Opening(requested))
         && theirs.is_open().await? == Some(false)
         && ours.is_open().await? == Some(false)
     {
@@ -56,9 +56,9 @@ pub(super) async fn take_step(
     let leader = find_leader(theirs, ours, journal.forced.is_some()).await?;
     let pair = Pair { we_lead: leader != Leader::Source, ..wanted };
     settle(pair, &mut journal).await?;
-    let mut situation = Situation { is_ordered: pair.we_lead != wants_us, ..Situation::default() };
+    let mut situation = Situation { is_requested: pair.we_lead != wants_us, ..Situation::default() };
     let lost = find_loss(pair, &mut journal).await?;
-    let is_forced = situation.is_ordered && journal.is_forced(order) && leader != Leader::HereBesideSource;
+    let is_forced = situation.is_requested && journal.is_forced(requested) && leader != Leader::HereBesideSource;
     if leader == Leader::HereBesideSource || lost.is_some() {
         do_without_stream(pair, lost, &journal, &mut situation).await?;
         *memory = MigrationMemory {
@@ -77,7 +77,7 @@ pub(super) async fn take_step(
         }
         follow(pair, &journal, &mut situation, memory).await?;
     }
-    if situation.is_ordered && (is_forced || situation.error.is_none()) {
+    if situation.is_requested && (is_forced || situation.error.is_none()) {
         if let Some(report) = cutover::cut_over(pair, &mut situation, &mut journal, memory).await? {
             return Ok(report);
         }
@@ -157,7 +157,7 @@ async fn do_without_stream(
     } else if journal.forced.is_none() && cutover::failback::is_wanted(pair.plan) {
         situation.notes.extend(lost.map(|why| format!("there is no failback, because {why}")));
     }
-    situation.error = situation.is_ordered.then(|| FINAL.to_owned());
+    situation.error = situation.is_requested.then(|| FINAL.to_owned());
     Ok(())
 }
 
@@ -191,13 +191,13 @@ async fn follow(
     };
     // A write to a table that is not watched would not void its proof.
     if unwatched.is_none() || pair.we_lead {
-        situation.standing = proof::advance(pair, situation.is_ordered, &mut memory.proof).await?;
+        situation.standing = proof::advance(pair, situation.is_requested, &mut memory.proof).await?;
         situation.blockers = std::mem::take(&mut situation.standing.blockers);
     }
     let is_connected = situation.standing.baseline.streams.is_some();
     let proving = situation.standing.progress.take().filter(|_| is_connected || trouble.is_none());
     situation.progress.extend([trouble, unwatched, proving].into_iter().flatten());
-    if !pair.we_lead && !situation.is_ordered && situation.progress.is_empty() {
+    if !pair.we_lead && !situation.is_requested && situation.progress.is_empty() {
         let choice = cutover::choose(pair, journal).await?;
         cutover::perform_dry_run(pair, choice, false, situation, &mut memory.dry_run).await?;
     }

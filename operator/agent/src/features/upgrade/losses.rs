@@ -35,7 +35,7 @@ const ALL_KINDS: &str = "unlogged-data-and-subscriptions";
 /// What an upgrade would not keep. Each name begins with that of its database.
 #[derive(Debug, Default)]
 pub struct Losses {
-    /// Every unlogged table and sequence. An order also covers the empty ones, because a cache can fill at any moment.
+    /// Every unlogged table and sequence. A consent also covers the empty ones, because a cache can fill at any moment.
     unlogged: Vec<String>,
     /// The first of them that hold something.
     used: Vec<String>,

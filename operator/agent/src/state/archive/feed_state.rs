@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_idle_standby_asks_seldom_until_a_segment_arrives_or_a_promotion_is_demanded() {
+    async fn an_idle_standby_asks_seldom_until_a_segment_arrives_or_a_promotion_is_requested() {
         let feed = Feed::default();
         assert_eq!(count_polls(&feed, 10).await, 5);
         let wakes: [fn(&Feed); 3] =

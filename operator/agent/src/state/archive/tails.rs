@@ -90,7 +90,7 @@ pub trait TailStorage: Send + Sync {
         fork: Lsn,
         layout: VersionLayout,
     ) -> Option<DiscardedWal>;
-    /// None only if it is proven that no client relies on a commit of the tail, or that a user has ordered their loss.
+    /// None only if it is proven that no client relies on a commit of the tail, or that a user has asked for their loss.
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch>;
     /// Uploads the segments that are still there to a prefix of their own.
     async fn upload(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Result<TailUpload, String>;

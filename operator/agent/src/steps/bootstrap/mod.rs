@@ -15,7 +15,7 @@ use std::time::Duration;
 use pgherd_core::{
     agent_api::{Bootstrap, DataSource, InitdbOptions, Phase, SourceReport, WalJudge},
     backup::record::BackupLocation,
-    cluster::register::{Register, RestoreOrder},
+    cluster::register::{CheckedRestore, Register},
     postgres::inherited::INHERITED,
 };
 use tokio::time::Instant;
@@ -104,19 +104,19 @@ pub(crate) fn describe_first_member(agent: &Agent, register: &Register) -> Local
 
 /// Restores in place: what is there is moved aside, and a backup of this very cluster is recovered to the target. The new timeline is above every one
 /// in the archive, so what this history writes never meets what an abandoned one wrote. The next try continues, with the same backup.
-pub async fn restore(agent: &Agent, register: &Register, order: &RestoreOrder) -> Result<(), StepError> {
+pub async fn restore(agent: &Agent, register: &Register, checked: &CheckedRestore) -> Result<(), StepError> {
     let cluster = own_location(agent).ok_or_else(|| StepError::Bootstrap {
         what: "failed to restore",
         why: "no object store is configured any more: set spec.backup.objectStore".to_owned(),
     })?;
-    let from = BackupLocation { cluster, backup_id: order.backup_id.clone() };
+    let from = BackupLocation { cluster, backup_id: checked.backup_id.clone() };
     bootstrap(
         agent,
         register,
         Bootstrap::Recovery {
             from,
-            target: order.target.clone(),
-            timeline: Some(order.timeline),
+            target: checked.target.clone(),
+            timeline: Some(checked.timeline),
             judge: WalJudge::default(),
         },
     )

@@ -41,7 +41,7 @@ use crate::{
     volume::{folders::list_for_cleanup, validate_room},
 };
 
-/// Makes a copy of another cluster's data or, if the register orders that, restores this cluster in place.
+/// Makes a copy of another cluster's data or, if the register asks for that, restores this cluster in place.
 pub(super) async fn recover(
     agent: &Agent,
     register: &Register,

@@ -1,10 +1,10 @@
-//! Whether this follower meets the demand of `promote`. For a planned move it also checks the token, and has PostgreSQL replay it.
+//! Whether this follower meets the target of `promote`. For a planned move it also checks the token, and has PostgreSQL replay it.
 
 use pgherd_core::{
-    agent_api::{Demand, FollowerStage, Verdict},
+    agent_api::{FollowerStage, PromotionTarget, Verdict},
     cluster::standby::{
-        demand::{has_replayed, judge_time, judge_time_at_break, judge_token},
         following::ArchiveOutline,
+        target::{has_replayed, judge_time, judge_time_at_break, judge_token},
     },
     postgres::demotion_token::DemotionToken,
 };
@@ -21,22 +21,22 @@ pub(super) async fn judge(
     agent: &Agent,
     followed: &mut Followed,
     watch: &mut SourceWatch,
-    demand: &Demand,
+    target: &PromotionTarget,
 ) -> Result<Verdict, StepError> {
     let is_following = followed.stage == FollowerStage::Following;
-    let verdict = match demand {
-        Demand::Reached(time) => match watch.find_break(followed.reached.lsn).filter(|_| is_following) {
+    let verdict = match target {
+        PromotionTarget::Reached(time) => match watch.find_break(followed.reached.lsn).filter(|_| is_following) {
             Some(broken) => judge_time_at_break(*time, &followed.reached, &broken.to_string()),
             None => judge_time(*time, &followed.reached),
         },
-        Demand::Shutdown(stop) => judge_shutdown(agent, followed, watch, stop).await?,
-        Demand::DemotionToken(token) if is_following => judge_demotion_token(agent, followed, watch, token)?,
-        Demand::DemotionToken(token)
+        PromotionTarget::Shutdown(stop) => judge_shutdown(agent, followed, watch, stop).await?,
+        PromotionTarget::DemotionToken(token) if is_following => judge_demotion_token(agent, followed, watch, token)?,
+        PromotionTarget::DemotionToken(token)
             if followed.demotion_token.as_ref() == Some(token) && followed.reached.lsn >= token.end() =>
         {
             Verdict::Met
         }
-        Demand::DemotionToken(_) => {
+        PromotionTarget::DemotionToken(_) => {
             Verdict::Pending("its data has left the source's history before the token".to_owned())
         }
     };

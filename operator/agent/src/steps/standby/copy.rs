@@ -10,7 +10,8 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     agent_api::{
-        DataSource, Demand, FollowerStage, InstanceConfig, Phase, Reached, RecoveryTarget, SourceReport, StandbyConfig,
+        DataSource, FollowerStage, InstanceConfig, Phase, PromotionTarget, Reached, RecoveryTarget, SourceReport,
+        StandbyConfig,
     },
     backup::record::BackupLocation,
 };
@@ -52,7 +53,7 @@ pub async fn copy_source(agent: &Agent) -> Result<(), StepError> {
 }
 
 /// Replaces data of the database `system_id` that can't follow the source, for the reason `why`. If that data may still be promoted,
-/// `reached` is its time: a demand that it meets ends the download.
+/// `reached` is its time: a promotion target that it meets ends the download.
 pub(super) async fn copy_anew(
     agent: &Agent,
     system_id: &str,
@@ -176,7 +177,7 @@ async fn download(
 /// Returns once another instance is promoted, which is then copied instead, or once data that has `reached` that time could be promoted.
 pub(super) async fn await_promotion(agent: &Agent, reached: Option<Timestamp>) {
     let (mut register, mut config) = (agent.lease.register.subscribe(), agent.config_changes());
-    let is_met = |config: &Arc<InstanceConfig>| matches!(config.standby, Some(StandbyConfig { promote: Some(Demand::Reached(time)), .. }) if Some(time) <= reached);
+    let is_met = |config: &Arc<InstanceConfig>| matches!(config.standby, Some(StandbyConfig { promote: Some(PromotionTarget::Reached(time)), .. }) if Some(time) <= reached);
     tokio::select! {
         _ = register.wait_for(|seen| seen.as_ref().is_some_and(|seen| seen.lease.register.holder.is_some())) => {}
         true = async { config.wait_for(is_met).await.is_ok() } => {}

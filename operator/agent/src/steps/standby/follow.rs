@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pgherd_backup::recovery_plan::SourceScan;
 use pgherd_core::{
-    agent_api::{Demand, FollowerStage, Phase, Reached, Trouble, TroubleKind, Verdict},
+    agent_api::{FollowerStage, Phase, PromotionTarget, Reached, Trouble, TroubleKind, Verdict},
     cluster::standby::following::{Course, Standstill, decide_following},
     postgres::lsn::Lsn,
 };
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::{
     answer::judge,
     copy::copy_anew,
-    find_demand,
+    find_promotion_target,
     finding::{Finding, describe, describe_break, describe_stuck, describe_unreadable},
     histories::{place_histories, remove_histories_above},
     locate_source,
@@ -49,28 +49,27 @@ const QUICK_LOOK: Duration = Duration::from_millis(400);
 /// One turn.
 pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     let (mut followed, mut watch) = (Followed::of(agent)?, agent.source_watch.lock().await);
-    let demand = find_demand(agent);
-    if watch.note_demand(demand.as_ref()) {
+    let target = find_promotion_target(agent);
+    if watch.note_promotion_target(target.as_ref()) {
         agent.hurry();
     }
     let had_token = followed.demotion_token.is_some();
     let found = advance(agent, &mut followed, &mut watch).await;
-    let verdict = match (&demand, &found) {
+    let verdict = match (&target, &found) {
         (None, _) => None,
         (Some(_), Err(error)) => Some(Verdict::Pending(describe_chain(error))),
         // Discarded data is promoted only when nothing else is left.
         (Some(_), Ok(found)) if found.fork.is_some() && watch.failed_copy.is_none() => Some(Verdict::Pending(
             "the source has discarded the standby's newest data, so a new copy is made first".to_owned(),
         )),
-        (Some(demand), Ok(_)) => Some(judge(agent, &mut followed, &mut watch, demand).await?),
+        (Some(target), Ok(_)) => Some(judge(agent, &mut followed, &mut watch, target).await?),
     };
-    if !matches!(demand, Some(Demand::DemotionToken(_))) {
+    if !matches!(target, Some(PromotionTarget::DemotionToken(_))) {
         agent.archive.feed.set_last_segment(None);
     }
     let is_met = verdict == Some(Verdict::Met);
     // The source has stopped, so nobody can write until the replay has reached its last record.
-    let has_token =
-        matches!(&demand, Some(Demand::DemotionToken(token)) if followed.demotion_token.as_ref() == Some(token));
+    let has_token = matches!(&target, Some(PromotionTarget::DemotionToken(token)) if followed.demotion_token.as_ref() == Some(token));
     if has_token {
         stream::held::release_all(agent, &followed).await;
     }
@@ -78,10 +77,12 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
         // A reload ends PostgreSQL's pause between two looks for WAL.
         agent.server.postgres.reload().await;
     }
-    if !is_met && (has_token || matches!((&demand, &verdict), (Some(Demand::Shutdown(_)), Some(Verdict::Pending(_))))) {
+    if !is_met
+        && (has_token || matches!((&target, &verdict), (Some(PromotionTarget::Shutdown(_)), Some(Verdict::Pending(_)))))
+    {
         hurry_replay(agent).await;
     }
-    agent.board.update(|status| status.follower.get_or_insert_default().answer = demand.zip(verdict));
+    agent.board.update(|status| status.follower.get_or_insert_default().answer = target.zip(verdict));
     let Finding { trouble, outdated, fork } = found?;
     match outdated {
         Some(_) if is_met => {}

@@ -4,14 +4,14 @@
 use std::{fs, io, path::Path};
 
 use pgherd_backup::wal::{PLACEHOLDER, WalName, find_origin};
-use pgherd_core::{agent_api::Demand, postgres::timeline::TimelineId};
+use pgherd_core::{agent_api::PromotionTarget, postgres::timeline::TimelineId};
 
 use crate::{
     state::error::StepError,
     volume::{folders::list_names, inherited::read_text, local_state::write_durably},
 };
 
-/// Begins the line that names a demand. To PostgreSQL it is a comment.
+/// Begins the line that names a promotion target. To PostgreSQL it is a comment.
 const PROMOTION: &str = "# pgherd promotion ";
 
 /// A huge timeline number must not fill the volume.
@@ -45,13 +45,13 @@ pub(super) fn remove_histories_above(pgdata: &Path, followed: TimelineId) -> Res
     removed.map_err(|source| StepError::Files { action: "remove timeline histories from", path, source })
 }
 
-/// Names the demand in the history of the timeline that its promotion has begun. PostgreSQL hands that line on to every replica and every
-/// later timeline. No server may run.
-pub(super) fn note_promotion(pgdata: &Path, timeline: TimelineId, demand: &Demand) -> Result<(), StepError> {
+/// Names the promotion target in the history of the timeline that its promotion has begun. PostgreSQL hands that line on to every replica
+/// and every later timeline. No server may run.
+pub(super) fn note_promotion(pgdata: &Path, timeline: TimelineId, target: &PromotionTarget) -> Result<(), StepError> {
     let (pg_wal, name) = (pgdata.join("pg_wal"), format!("{timeline}.history"));
     let path = pg_wal.join(&name);
     let write = || {
-        write_durably(&path, &[fs::read(&path)?, format!("{PROMOTION}{demand}\n").into_bytes()].concat())?;
+        write_durably(&path, &[fs::read(&path)?, format!("{PROMOTION}{target}\n").into_bytes()].concat())?;
         // A follower runs without an archiver, so PostgreSQL has not marked the file itself.
         write_durably(&pg_wal.join(format!("archive_status/{name}.ready")), b"")
     };
@@ -65,10 +65,10 @@ pub(super) fn find_promoted_origin(pgdata: &Path) -> Result<Option<String>, Step
     Ok(of_promotion.filter(|origin| find_origin(&text) == Some(origin)).map(str::to_owned))
 }
 
-/// The last standby in this data's history was promoted by this very demand.
-pub(super) fn was_promoted_by(pgdata: &Path, demand: &Demand) -> Result<bool, StepError> {
+/// The last standby in this data's history was promoted for this very target.
+pub(super) fn was_promoted_by(pgdata: &Path, target: &PromotionTarget) -> Result<bool, StepError> {
     let find_last = |text: String| text.lines().rev().find_map(|line| line.strip_prefix(PROMOTION).map(str::to_owned));
-    Ok(read_newest_first(pgdata)?.find_map(find_last) == Some(demand.to_string()))
+    Ok(read_newest_first(pgdata)?.find_map(find_last) == Some(target.to_string()))
 }
 
 /// The texts of the history files in pg_wal.

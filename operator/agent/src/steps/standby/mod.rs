@@ -18,43 +18,44 @@ pub mod take_over;
 pub mod token;
 
 use pgherd_core::{
-    agent_api::{Bootstrap, DataSource, Demand, FollowerStage, FollowerStatus, SourceReport},
+    agent_api::{Bootstrap, DataSource, FollowerStage, FollowerStatus, PromotionTarget, SourceReport},
     backup::record::BackupLocation,
 };
 
 use self::histories::was_promoted_by;
 use crate::{
-    decide::{DataView, standby::StandbyOrder},
+    decide::{DataView, standby::StandbyRequest},
     state::{agent::Agent, error::StepError},
 };
 
 /// What the configuration asks of this instance. Shows that in the status, unless the instance has followed data, which shows itself.
-pub fn observe_order(agent: &Agent, data: &DataView) -> Result<Option<StandbyOrder>, StepError> {
+pub fn observe_request(agent: &Agent, data: &DataView) -> Result<Option<StandbyRequest>, StepError> {
     let config = agent.config();
-    let (order, stage) = match config.standby.as_ref().map(|standby| &standby.promote) {
+    let (request, stage) = match config.standby.as_ref().map(|standby| &standby.promote) {
         None => (None, None),
-        Some(None) => (Some(StandbyOrder::Follow), Some(FollowerStage::Empty)),
+        Some(None) => (Some(StandbyRequest::Follow), Some(FollowerStage::Empty)),
         // The manifest of a promoted standby was applied again over its volumes.
-        Some(Some(demand))
-            if matches!(data, DataView::Ready { .. }) && was_promoted_by(&agent.layout.pgdata, demand)? =>
+        Some(Some(target))
+            if matches!(data, DataView::Ready { .. }) && was_promoted_by(&agent.layout.pgdata, target)? =>
         {
             (None, Some(FollowerStage::Promoted))
         }
-        Some(Some(_)) => (Some(StandbyOrder::Promote), Some(FollowerStage::Empty)),
+        Some(Some(_)) => (Some(StandbyRequest::Promote), Some(FollowerStage::Empty)),
     };
     if !matches!(data, DataView::Followed { .. }) {
         agent.board.update(|status| {
             // What a step has found out about a member or a source server stays until its next attempt.
-            let stays = order.is_some() && (matches!(data, DataView::Ready { .. }) || config.source_server().is_some());
+            let stays =
+                request.is_some() && (matches!(data, DataView::Ready { .. }) || config.source_server().is_some());
             let trouble = status.follower.take().and_then(|follower| follower.trouble).filter(|_| stays);
             status.follower = stage.map(|stage| FollowerStatus { stage, trouble, ..FollowerStatus::default() });
         });
     }
-    Ok(order)
+    Ok(request)
 }
 
-/// What `promote` demands, if it is set.
-fn find_demand(agent: &Agent) -> Option<Demand> {
+/// What `promote` asks for, if it is set.
+fn find_promotion_target(agent: &Agent) -> Option<PromotionTarget> {
     agent.config().standby.as_ref()?.promote.clone()
 }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use pgherd_core::{
-    agent_api::{DataSource, Demand, FollowerStage, Phase, SourceReport, Verdict},
+    agent_api::{DataSource, FollowerStage, Phase, PromotionTarget, SourceReport, Verdict},
     cluster::register::Register,
     postgres::content::Content,
     watchdog::Watchdog,
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     answer::judge,
-    find_demand,
+    find_promotion_target,
     follow::{advance, hurry_replay, leave_history, start_server},
     histories::note_promotion,
     record::Followed,
@@ -55,34 +55,35 @@ const RETRY: Duration = Duration::from_secs(1);
 const POLL: Duration = Duration::from_millis(100);
 
 pub async fn take_over(agent: &Agent, register: &Register) -> Result<(), StepError> {
-    let demand = find_demand(agent).ok_or_else(|| StepError::NotYet("promote is not set any more".to_owned()))?;
+    let target =
+        find_promotion_target(agent).ok_or_else(|| StepError::NotYet("promote is not set any more".to_owned()))?;
     let (mut followed, mut watch) = (Followed::of(agent)?, agent.source_watch.lock().await);
-    watch.note_demand(Some(&demand));
+    watch.note_promotion_target(Some(&target));
     if followed.stage == FollowerStage::Following {
         advance(agent, &mut followed, &mut watch).await?;
     }
-    require_met(agent, &mut followed, &mut watch, &demand).await?;
+    require_met(agent, &mut followed, &mut watch, &target).await?;
     renew(agent, register.term).await?;
     agent.lease.prepare(register.term)?;
     if followed.stage == FollowerStage::Following {
-        if matches!(demand, Demand::Reached(_)) && agent.config().source_server().is_none() {
+        if matches!(target, PromotionTarget::Reached(_)) && agent.config().source_server().is_none() {
             replay_the_rest(agent, &mut followed, &mut watch).await?;
             stream::held::replay_all(agent, &mut followed).await?;
             watch.look_for_break(followed.reached.lsn, STORE_TIMEOUT).await;
             if watch.find_break(followed.reached.lsn).is_some() {
-                require_met(agent, &mut followed, &mut watch, &demand).await?;
+                require_met(agent, &mut followed, &mut watch, &target).await?;
             }
         }
-        if let Demand::DemotionToken(token) = &demand {
+        if let PromotionTarget::DemotionToken(token) = &target {
             use_token(agent, &mut followed, token).await.inspect_err(|_| watch.urge())?;
         }
-        if let Demand::Shutdown(stop) = &demand {
+        if let PromotionTarget::Shutdown(stop) = &target {
             followed.shutdown = Some(stop.clone());
         }
         leave_history(agent, &mut followed)?;
     }
     end_recovery(agent, register, &followed).await?;
-    let mut report = finish(agent, &followed, &demand).await?;
+    let mut report = finish(agent, &followed, &target).await?;
     source_server::readiness::add_findings(agent, &mut report.differences);
     report.differences.extend(describe_unreplayed(&followed, &watch));
     followed.complete(agent, &describe_first_member(agent, register)).await?;
@@ -95,11 +96,11 @@ async fn require_met(
     agent: &Agent,
     followed: &mut Followed,
     watch: &mut SourceWatch,
-    demand: &Demand,
+    target: &PromotionTarget,
 ) -> Result<(), StepError> {
     // A source server may have started again since its hosts were asked.
     watch.hosts = None;
-    let (Verdict::Pending(why) | Verdict::Refused(why)) = judge(agent, followed, watch, demand).await? else {
+    let (Verdict::Pending(why) | Verdict::Refused(why)) = judge(agent, followed, watch, target).await? else {
         return Ok(());
     };
     // Without renewals the operator chooses again.
@@ -186,13 +187,13 @@ async fn end_recovery(agent: &Agent, register: &Register, followed: &Followed) -
 }
 
 /// Does what every recovered copy needs, and stops the server.
-async fn finish(agent: &Agent, followed: &Followed, demand: &Demand) -> Result<SourceReport, StepError> {
+async fn finish(agent: &Agent, followed: &Followed, target: &PromotionTarget) -> Result<SourceReport, StepError> {
     let pgdata = &agent.layout.pgdata;
     let recovered = look_after(agent, &SourceFiles::read_kept(pgdata)?, RecoveryKind::Copy).await?;
     agent.server.postgres.stop(StopMode::Fast, PROMOTE_TIMEOUT).await;
     agent.server.set_role(None);
     let timeline = agent.server.postgres.control().await?.timeline;
-    note_promotion(pgdata, timeline, demand)?;
+    note_promotion(pgdata, timeline, target)?;
     give_origin(pgdata, timeline)?;
     let reached = followed.reached;
     let reason = format!("promotion of the standby at {} on timeline {}", reached.lsn, reached.timeline.0);

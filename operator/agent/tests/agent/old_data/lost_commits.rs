@@ -181,10 +181,10 @@ async fn a_tail_that_a_restore_has_discarded_is_not_reported_when_only_the_store
         status.is_primary && status.history.as_ref().is_some_and(|history| !history.ancestors.is_empty())
     });
     let fork = promoted.await.history.unwrap().ancestors[0].switch_lsn;
-    let ordered =
+    let requested =
         json!({"timeline": 1, "fromLsn": fork, "toLsn": "1/0", "foundAt": "2026-12-01T10:00:00Z", "fate": "ordered"});
     let location = own_location(&second.agent).unwrap();
-    note(&minio.store().await, &location, &serde_json::from_value(ordered).unwrap()).await.unwrap();
+    note(&minio.store().await, &location, &serde_json::from_value(requested).unwrap()).await.unwrap();
 
     let first = cluster.start("c-0", "uid-0");
     let back = wait_for(&first, "a replica", |status| streams(status) && status.divergent.is_some()).await;

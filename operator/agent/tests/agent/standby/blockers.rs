@@ -1,6 +1,6 @@
 //! Neither a long transaction, a reader nor a short outage of the store keeps a standby from being promoted with all its rows.
 
-use pgherd_core::{agent_api::Demand, cluster::demotion::register_demoting};
+use pgherd_core::{agent_api::PromotionTarget, cluster::demotion::register_demoting};
 
 use super::site::{Site, catch_up, count, follower, insert};
 use crate::support::{
@@ -24,7 +24,7 @@ async fn a_standby_that_admits_no_session_says_why_and_is_promoted() {
     let one = north.start(0);
     wait_for(&one, "explained", |status| status.refuses_clients && status.message.contains("subtransactions")).await;
     wait_for(&one, "further", |status| follower(status).reached.is_some_and(|it| it.time > before.time)).await;
-    north.demand(&[&one], Demand::Reached(before.time));
+    north.target(&[&one], PromotionTarget::Reached(before.time));
     north.choose(&[&one]).await;
     north.record(&one, &[&one]).await;
     assert_eq!(count(&one).await, 7);
@@ -46,7 +46,7 @@ async fn an_accepted_token_ends_a_reader_that_blocks_the_replay() {
     south.cluster.register.edit(|register| *register = register_demoting(register).unwrap());
     wake(&[&primary]).await;
     let token = wait_register(&south.cluster, "retired", |register| register.demotion_token().cloned()).await;
-    north.demand(&[&one], Demand::DemotionToken(token));
+    north.target(&[&one], PromotionTarget::DemotionToken(token));
     north.choose(&[&one]).await;
     north.record(&one, &[&one]).await;
     assert_eq!(count(&one).await, 1);
@@ -69,7 +69,7 @@ async fn a_failed_fetch_does_not_end_the_catching_up_before_a_promotion() {
 
     let one = north.start(0);
     wait_for(&one, "failing to fetch", |_| one.agent.archive.feed.failure().is_some()).await;
-    north.demand(&[&one], Demand::Reached(reached.time));
+    north.target(&[&one], PromotionTarget::Reached(reached.time));
     north.choose(&[&one]).await;
     south.minio.start_again().await;
     north.record(&one, &[&one]).await;

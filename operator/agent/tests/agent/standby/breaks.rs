@@ -1,7 +1,7 @@
 //! The source's archive has a break, which no replay passes.
 
 use jiff::Timestamp;
-use pgherd_core::agent_api::{Demand, Verdict};
+use pgherd_core::agent_api::{PromotionTarget, Verdict};
 use pgherd_test_kit::broken_wal::Damage;
 
 use super::site::{Site, catch_up, count, follower, insert, wait_verdict};
@@ -21,10 +21,10 @@ async fn a_standby_before_a_break_is_promoted_only_with_the_time_that_it_has_rea
         wait_for(&instance, "troubled", |it| follower(it).trouble.is_some_and(|it| it.message.contains(&broken))).await;
     let reached = follower(&status).reached.unwrap().time;
 
-    standby.demand(&[&instance], Demand::Reached(earlier));
+    standby.target(&[&instance], PromotionTarget::Reached(earlier));
     let offers_time = |why: &String| why.contains(&broken) && why.contains(&format!("promote.reached to {reached}"));
     wait_verdict(&instance, |verdict| matches!(verdict, Verdict::Pending(why) if offers_time(why))).await;
-    standby.demand(&[&instance], Demand::Reached(reached));
+    standby.target(&[&instance], PromotionTarget::Reached(reached));
     standby.choose(&[&instance]).await;
     standby.record(&instance, &[&instance]).await;
     let differences = instance.agent.board.status().source.unwrap().differences;

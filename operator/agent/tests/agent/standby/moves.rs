@@ -3,7 +3,7 @@
 use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::wal::segment_name;
 use pgherd_core::{
-    agent_api::{Demand, InstanceStatus, Verdict},
+    agent_api::{InstanceStatus, PromotionTarget, Verdict},
     cluster::{demotion::register_demoting, register::Register},
     postgres::{demotion_token::DemotionToken, lsn::Lsn},
 };
@@ -17,7 +17,7 @@ use crate::{
     },
 };
 
-pub(super) async fn order_demotion(site: &Site, primary: &Instance) {
+pub(super) async fn request_demotion(site: &Site, primary: &Instance) {
     site.cluster.register.edit(|register| *register = register_demoting(register).unwrap());
     wake(&[primary]).await;
 }
@@ -52,8 +52,8 @@ async fn a_move_there_and_back_loses_no_row_and_makes_no_copy() {
         let followers: Vec<&Instance> = following.iter().collect();
         catch_up(followers[0], &serving[0]).await;
         wait_write(&serving[0], "INSERT INTO public.rows SELECT generate_series(1, 10)").await;
-        order_demotion(&from, &serving[0]).await;
-        to.demand(&followers, Demand::DemotionToken(wait_token(&from).await));
+        request_demotion(&from, &serving[0]).await;
+        to.target(&followers, PromotionTarget::DemotionToken(wait_token(&from).await));
         assert_eq!(to.choose(&followers).await, 0);
         to.record(followers[0], &followers).await;
         assert_eq!(count(followers[0]).await, rows);
@@ -85,7 +85,7 @@ async fn a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_mov
 
     south.minio.stop();
     wait_write(&primary, "INSERT INTO public.rows VALUES (1)").await;
-    order_demotion(&south, &primary).await;
+    request_demotion(&south, &primary).await;
     wait_for(&primary, "stopped without a token", |status| !status.postgres_up && status.archive.last_error.is_some())
         .await;
     wait_released(&south.cluster).await;
@@ -98,7 +98,7 @@ async fn a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_mov
     let key = own_location(&primary.agent).unwrap().wal_key(&last);
     let withheld = store.get(&key).await.unwrap().unwrap();
     store.delete(&key).await.unwrap();
-    north.demand(&[], Demand::DemotionToken(token));
+    north.target(&[], PromotionTarget::DemotionToken(token));
     let one = north.start(0);
     wait_verdict(&one, |verdict| matches!(verdict, Verdict::Pending(why) if why.contains(&last))).await;
     store.put_if_absent(&key, withheld).await.unwrap();
@@ -122,8 +122,8 @@ async fn a_source_that_went_on_with_the_same_timeline_number_is_copied_anew_and_
     let (mut south, source) = Site::source(1).await;
     let mut north = Site::standby_of(&source[0], 1).await;
     let one = north.start(0);
-    order_demotion(&south, &source[0]).await;
-    north.demand(&[&one], Demand::DemotionToken(wait_token(&south).await));
+    request_demotion(&south, &source[0]).await;
+    north.target(&[&one], PromotionTarget::DemotionToken(wait_token(&south).await));
     north.choose(&[&one]).await;
     north.record(&one, &[&one]).await;
     insert(&one, 3).await;

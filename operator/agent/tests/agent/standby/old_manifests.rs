@@ -5,7 +5,7 @@ use std::time::Duration;
 use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::recovery_plan::look_at_source;
 use pgherd_core::{
-    agent_api::{Demand, InstanceConfig, InstanceStatus, TokenFate, TroubleKind, Verdict},
+    agent_api::{InstanceConfig, InstanceStatus, PromotionTarget, TokenFate, TroubleKind, Verdict},
     backup::record::StoreConfig,
     cluster::{
         register::{Register, Term},
@@ -16,7 +16,7 @@ use pgherd_core::{
 use tokio::time::{sleep, timeout};
 
 use super::{
-    moves::{order_demotion, wait_token},
+    moves::{request_demotion, wait_token},
     site::{Site, catch_up, count_former, follower, insert, wait_verdict},
 };
 use crate::support::{
@@ -48,13 +48,13 @@ async fn a_used_token_promotes_no_second_standby_and_its_source_learns_of_it() {
     let (mut east, mut west) = (Site::standby_of(&primary, 1).await, Site::standby_of(&primary, 1).await);
     (east.cluster.config.uid, west.cluster.config.uid) = ("east".to_owned(), "west".to_owned());
     let (first, second) = (east.start(0), west.start(0));
-    order_demotion(&south, &primary).await;
+    request_demotion(&south, &primary).await;
     let token = wait_token(&south).await;
-    east.demand(&[&first], Demand::DemotionToken(token.clone()));
+    east.target(&[&first], PromotionTarget::DemotionToken(token.clone()));
     east.choose(&[&first]).await;
     east.record(&first, &[&first]).await;
 
-    west.demand(&[&second], Demand::DemotionToken(token.clone()));
+    west.target(&[&second], PromotionTarget::DemotionToken(token.clone()));
     assert_refused(&second, "already promoted the standby db/c (UID east)").await;
     assert_eq!(withdraw(&mut south, &primary, &token).await, TokenFate::UsedBy("db/c".to_owned()));
     for instance in [first, second, primary] {
@@ -69,9 +69,9 @@ async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody()
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
     let one = north.start(0);
-    order_demotion(&south, &primary).await;
+    request_demotion(&south, &primary).await;
     let token = wait_token(&south).await;
-    north.demand(&[&one], Demand::DemotionToken(token.clone()));
+    north.target(&[&one], PromotionTarget::DemotionToken(token.clone()));
     wait_verdict(&one, |verdict| *verdict == Verdict::Met).await;
     let chosen = register_taken_over(&Register::default(), &one.agent.board.status(), Term(0), 0);
 
@@ -90,7 +90,7 @@ async fn promoted_data_follows_its_old_source_again_only_with_a_new_archive() {
     let primary = source.pop().unwrap();
     let mut north = Site::standby_of(&primary, 1).await;
     let (one, original) = (north.start(0), north.cluster.config.clone());
-    north.demand(&[&one], Demand::Reached(catch_up(&one, &primary).await.time));
+    north.target(&[&one], PromotionTarget::Reached(catch_up(&one, &primary).await.time));
     north.choose(&[&one]).await;
     north.record(&one, &[&one]).await;
     insert(&one, 1).await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use pgherd_agent::{archive::store_access::own_location, postgres::process::StopMode};
 use pgherd_backup::wal::is_archived;
 use pgherd_core::{
-    agent_api::{Demand, FollowerStage, Phase, Reached, Verdict},
+    agent_api::{FollowerStage, Phase, PromotionTarget, Reached, Verdict},
     cluster::{register::Register, standby::choice::register_given_up},
 };
 
@@ -20,16 +20,16 @@ async fn a_promotion_needs_no_store_and_goes_on_after_its_agent_was_killed() {
     let (one, two) = (north.start(0), north.start(1));
     insert(&primary, 100).await;
     let reached = catch_up(&one, &primary).await;
-    // Both instances must meet the demand below, and neither can fetch more once the store is down.
+    // Both instances must meet the promotion target below, and neither can fetch more once the store is down.
     let has_reached = |own: Reached| own.lsn >= reached.lsn && own.time >= reached.time;
     wait_for(&two, "as far as the other", |status| follower(status).reached.is_some_and(has_reached)).await;
     south.minio.stop();
 
-    north.demand(&[&one, &two], Demand::Reached(reached.time + Duration::from_secs(3_600)));
+    north.target(&[&one, &two], PromotionTarget::Reached(reached.time + Duration::from_secs(3_600)));
     wait_verdict(&one, |verdict| matches!(verdict, Verdict::Pending(why) if why.contains("set promote.reached"))).await;
 
     // The agent and its PostgreSQL are killed right after PostgreSQL has left recovery. Without this file the step waits there.
-    north.demand(&[&one, &two], Demand::Reached(reached.time));
+    north.target(&[&one, &two], PromotionTarget::Reached(reached.time));
     let kept = one.agent.layout.pgdata.join("pgherd.source-settings.json");
     std::fs::rename(&kept, kept.with_extension("away")).unwrap();
     north.choose(&[&one]).await;
@@ -76,7 +76,7 @@ async fn a_promotion_first_replays_what_the_archive_still_offers() {
     session(&one, "postgres").await.execute("SELECT pg_wal_replay_pause()").await.unwrap();
     insert(&primary, 50).await;
     insert(&primary, 50).await;
-    north.demand(&[&one], Demand::Reached(reached.time));
+    north.target(&[&one], PromotionTarget::Reached(reached.time));
     north.choose(&[&one]).await;
     north.record(&one, &[&one]).await;
     assert_eq!(count(&one).await, 100);

@@ -9,8 +9,8 @@ use pgherd_agent::{
 };
 use pgherd_core::{
     agent_api::{
-        Bootstrap, Demand, FollowerStatus, InstanceStatus, Phase, Reached, RecoveryTarget, StandbyConfig, Verdict,
-        WalJudge,
+        Bootstrap, FollowerStatus, InstanceStatus, Phase, PromotionTarget, Reached, RecoveryTarget, StandbyConfig,
+        Verdict, WalJudge,
     },
     backup::record::{BackupLocation, ClusterLocation},
     cluster::{
@@ -76,8 +76,8 @@ impl Site {
     }
 
     /// Sets `promote` for these instances.
-    pub(super) fn demand(&mut self, instances: &[&Instance], demand: Demand) {
-        self.cluster.config.standby.get_or_insert_default().promote = Some(demand);
+    pub(super) fn target(&mut self, instances: &[&Instance], target: PromotionTarget) {
+        self.cluster.config.standby.get_or_insert_default().promote = Some(target);
         self.deliver(instances);
     }
 
@@ -87,8 +87,8 @@ impl Site {
             wait_verdict(instance, |verdict| *verdict == Verdict::Met).await;
         }
         let statuses: Vec<InstanceStatus> = instances.iter().map(|instance| instance.agent.board.status()).collect();
-        let demand = self.cluster.config.standby.clone().unwrap().promote.unwrap();
-        let choice = choose_follower(&demand, &statuses.iter().map(Some).collect::<Vec<_>>());
+        let target = self.cluster.config.standby.clone().unwrap().promote.unwrap();
+        let choice = choose_follower(&target, &statuses.iter().map(Some).collect::<Vec<_>>());
         let Choice::Best { status, .. } = choice else { panic!("{choice:?}") };
         self.cluster.register.edit(|register| *register = register_taken_over(register, status, Term(0), 0));
         wake(instances).await;
@@ -107,8 +107,8 @@ impl Site {
     }
 
     /// Promotes one of the instances, and returns it.
-    pub(super) async fn take_over<'a>(&mut self, instances: &[&'a Instance], demand: Demand) -> &'a Instance {
-        self.demand(instances, demand);
+    pub(super) async fn take_over<'a>(&mut self, instances: &[&'a Instance], target: PromotionTarget) -> &'a Instance {
+        self.target(instances, target);
         let primary = instances[self.choose(instances).await];
         self.record(primary, instances).await;
         primary
@@ -161,11 +161,11 @@ pub(super) async fn count(instance: &Instance) -> i64 {
     session.query("SELECT count(*) FROM public.rows", &[]).await.unwrap()[0].get(0)
 }
 
-/// Waits until the instance has judged its present demand in this way.
+/// Waits until the instance has judged its present promotion target in this way.
 pub(super) async fn wait_verdict(instance: &Instance, check: impl Fn(&Verdict) -> bool) {
-    let demand = instance.agent.config().standby.clone().unwrap().promote.unwrap();
+    let target = instance.agent.config().standby.clone().unwrap().promote.unwrap();
     let has_judged =
-        |status: &InstanceStatus| follower(status).answer.is_some_and(|(asked, it)| asked == demand && check(&it));
+        |status: &InstanceStatus| follower(status).answer.is_some_and(|(asked, it)| asked == target && check(&it));
     wait_for(instance, "judged", has_judged).await;
 }
 

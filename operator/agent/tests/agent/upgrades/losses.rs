@@ -31,7 +31,7 @@ async fn describe_losses(instance: &Instance) -> Option<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_unlogged_data_that_exists_is_a_loss_and_an_order_covers_no_later_table() {
+async fn only_unlogged_data_that_exists_is_a_loss_and_a_consent_covers_no_later_table() {
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 2);
     let instances = bring_up(&cluster, 2).await;
     let (primary, app) = (&instances[0], session(&instances[0], "app").await);

@@ -198,7 +198,7 @@ async fn move_slot(client: &mut ReplicationClient, slot: &str, to: Lsn) -> Resul
     converse(client.wire(), ask, |_| Ok(()), SILENCE_TIMEOUT).await
 }
 
-/// A standby status update without a time, and without a wish for an answer. Only a flushed position moves a slot or acknowledges a commit.
+/// A standby status update without a time, and without a request for an answer. Only a flushed position moves a slot or acknowledges a commit.
 pub(super) fn render_report(received: Lsn, flushed: Lsn, replayed: Lsn) -> BytesMut {
     let mut report = BytesMut::new();
     report.put_u8(b'r');

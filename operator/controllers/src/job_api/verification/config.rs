@@ -43,13 +43,14 @@ pub struct DumpJobConfig {
     /// The backup, and how it is restored. It has no statements.
     pub restore: VerifyJobConfig,
     /// What is done with it.
-    pub order: DumpOrder,
+    #[serde(rename = "order")]
+    pub request: DumpRequest,
 }
 
 /// `spec.dump` of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct DumpOrder {
+pub struct DumpRequest {
     /// The schedule's name.
     pub schedule: String,
     /// None for all.

@@ -130,7 +130,7 @@ pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &
             plan.note = Some("the primary serves until its archive has caught up".to_owned());
             plan.requeue_after_ms = POLL_MS;
         }
-        Some(DemotionStep::Order(register)) => {
+        Some(DemotionStep::RequestStop(register)) => {
             memory.archive_goal = None;
             plan.action = Action::Change { register, kind: ChangeKind::InPlace };
         }

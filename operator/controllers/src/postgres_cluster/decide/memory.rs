@@ -34,8 +34,8 @@ pub struct Memory {
     pub commits_wait_since_ms: Option<u64>,
     /// Which voters are missing, for mode `Preferred`.
     pub attendance: Attendance,
-    /// Since when a follower of a standby has met the demand of `promote`.
-    pub demand_met_since_ms: Option<u64>,
+    /// Since when a follower of a standby has met the target of `promote`.
+    pub target_met_since_ms: Option<u64>,
     /// What the archive of a cluster that is being demoted has to reach.
     pub archive_goal: Option<ArchiveGoal>,
     /// The part for planned changes.

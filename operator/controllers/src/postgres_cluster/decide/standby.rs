@@ -1,12 +1,12 @@
 //! A standby cluster, from its creation until its first primary has data. The register names no holder unless `promote` is set and a follower
-//! has what it demands. Whatever volumes or Lease an earlier cluster has left, none of their data is ever elected here.
+//! has what it asks for. Whatever volumes or Lease an earlier cluster has left, none of their data is ever elected here.
 
 mod restart;
 #[cfg(test)]
 mod tests;
 
 use pgherd_core::{
-    agent_api::{Demand, FollowerStage, InstanceStatus, TroubleKind},
+    agent_api::{FollowerStage, InstanceStatus, PromotionTarget, TroubleKind},
     cluster::{
         register::Register,
         standby::choice::{Choice, TIMEOUT_MS, choose_follower, register_given_up, register_taken_over},
@@ -54,11 +54,11 @@ fn find_own_holder<'a>(cluster: &ValidatedCluster, observed: &'a Observed) -> Op
 pub(super) fn plan_standby(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) -> bool {
     let PlanInput { cluster, observed, view, .. } = *input;
     let Some(phase) = find_phase(cluster, observed) else { return false };
-    let demand = cluster.standby.as_ref().and_then(|standby| standby.promote.as_ref());
+    let target = cluster.standby.as_ref().and_then(|standby| standby.promote.as_ref());
     let was_promoted =
         |status: &InstanceStatus| status.follower.as_ref().is_some_and(|it| it.stage == FollowerStage::Promoted);
     let is_ordinary = match &view.register.holder {
-        None => demand.is_some() && observed.pods.iter().filter_map(ObservedPod::status).any(was_promoted),
+        None => target.is_some() && observed.pods.iter().filter_map(ObservedPod::status).any(was_promoted),
         Some(holder) => phase == StandbyPhase::Promoting && observed.pod(&holder.pod).is_some_and(has_taken_over),
     };
     if is_ordinary {
@@ -68,19 +68,19 @@ pub(super) fn plan_standby(input: &PlanInput<'_>, memory: &mut Memory, plan: &mu
     plan.roles.retain(|change| change.role != Some(ROLE_PRIMARY));
     plan.roles.extend(decide_unrouted(observed, None));
     refuse_requests(cluster, plan);
-    let since_ms = memory.demand_met_since_ms.take();
+    let since_ms = memory.target_met_since_ms.take();
     if view.register.holder.is_none() {
-        // Leftover claims get no pods, unless this demand may have promoted their data before. That is so until an instance follows.
+        // Leftover claims get no pods, unless their data may have been promoted for this target before. That is so until an instance follows.
         let has_followed = cluster.status.standby.as_ref().is_some_and(|standby| standby.reached_time.is_some());
-        if demand.is_none() || has_followed {
+        if target.is_none() || has_followed {
             plan.replicas = cluster.instances;
         }
         plan.stalled = find_promoted_data(observed);
     }
-    match (&view.register.holder, demand) {
+    match (&view.register.holder, target) {
         (None, _) if plan.stalled.is_some() => restart::plan_repair(input, plan),
         (None, None) => restart::plan_restart(input, plan),
-        (None, Some(demand)) => memory.demand_met_since_ms = plan_choice(input, demand, since_ms, plan),
+        (None, Some(target)) => memory.target_met_since_ms = plan_choice(input, target, since_ms, plan),
         (Some(holder), _)
             if find_own_holder(cluster, observed).is_some_and(|register| register.system_id.is_none()) =>
         {
@@ -127,12 +127,12 @@ fn is_holder_lost(input: &PlanInput<'_>, memory: &Memory) -> bool {
     is_replaced || observation.is_some_and(|seen| seen.nobody_serves(register, input.cluster.timings.take_over_ms))
 }
 
-/// Takes and returns the time since which a follower has met the demand.
-fn plan_choice(input: &PlanInput<'_>, demand: &Demand, since_ms: Option<u64>, plan: &mut Plan) -> Option<u64> {
+/// Takes and returns the time since which a follower has met the promotion target.
+fn plan_choice(input: &PlanInput<'_>, target: &PromotionTarget, since_ms: Option<u64>, plan: &mut Plan) -> Option<u64> {
     let PlanInput { cluster, observed, now, .. } = *input;
     let pods = (0..cluster.instances).map(|ordinal| observed.pod(&names::pod(&cluster.name, ordinal)));
     let instances: Vec<_> = pods.map(|pod| pod.filter(|pod| !pod.terminating).and_then(ObservedPod::status)).collect();
-    let (status, is_unanimous) = match choose_follower(demand, &instances) {
+    let (status, is_unanimous) = match choose_follower(target, &instances) {
         Choice::Best { status, is_unanimous } => (status, is_unanimous),
         Choice::Pending(why) => {
             plan.note = Some(why);
@@ -153,7 +153,7 @@ fn plan_choice(input: &PlanInput<'_>, demand: &Demand, since_ms: Option<u64>, pl
         let register = Box::new(Register { restore: ignored(cluster), ..first });
         plan.action = Action::Change { register, kind: ChangeKind::Bootstrap };
     }
-    plan.note = Some(format!("{} has what promote demands", status.pod));
+    plan.note = Some(format!("{} has what promote asks for", status.pod));
     Some(since_ms)
 }
 

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use pgherd_core::cluster::{changes::Change, register::Register};
 use pgherd_crds::v1alpha1::postgres_cluster::SynchronousMode;
 
-use super::LossOrder;
+use super::LossConsent;
 use crate::postgres_cluster::{
     decide::{
         changes::{claims::find_claim_in_the_way, turn::find_turn},
@@ -48,9 +48,9 @@ pub(in crate::postgres_cluster) fn hold_back<'a>(
     let is_open = |pending: &&PendingUpgrade| register.and_then(Register::upgraded_to) != Some(pending.version);
     let Some(pending) = cluster.upgrade.as_ref().filter(is_open) else { return Cow::Borrowed(cluster) };
     let held = before_upgrade(cluster, pending);
-    // A rollback that is in the register has had its order, and is completed.
+    // A rollback that is in the register has had its consent, and is completed.
     let could_roll_back = register.is_some_and(|register| register.kept().is_some() && !register.awaits_upgrade());
-    if pending.goes_back && could_roll_back && !(LossOrder { cluster, version: pending.version }).permits_rollback() {
+    if pending.goes_back && could_roll_back && !(LossConsent { cluster, version: pending.version }).permits_rollback() {
         return Cow::Owned(ValidatedCluster { upgrade: None, refused_rollback: Some(pending.version), ..held });
     }
     Cow::Owned(held)

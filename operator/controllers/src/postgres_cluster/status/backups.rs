@@ -86,7 +86,7 @@ pub(super) fn backup_healthy(input: &StatusInput<'_>) -> Draft {
     let look = find_look(input);
     let has_resumed = input.cluster.resume.is_some() && input.cluster.status.recovery.is_some();
     let is_dismissed =
-        has_resumed || input.cluster.empty_start == EmptyStart::Ordered || input.earlier_database == Some(DISMISS);
+        has_resumed || input.cluster.empty_start == EmptyStart::Requested || input.earlier_database == Some(DISMISS);
     let lasts = |reason: Reason| OF_A_LOOK.contains(&reason) && !(is_dismissed && reason == Reason::EarlierDatabase);
     let is_of_a_look = |reason: &str| Reason::parse(reason).is_some_and(lasts);
     if let Some(known) = input.published(BACKUP_HEALTHY).filter(|known| look.is_none() && is_of_a_look(&known.reason)) {

@@ -3,7 +3,7 @@
 use pgherd_crds::v1alpha1::postgres_cluster::{RestorePhase, RestoreStatus, UpgradePhase, UpgradeStatus};
 
 use super::{input::StatusInput, recovery::describe_source};
-use crate::{clock::Now, postgres_cluster::effective::LossOrder};
+use crate::{clock::Now, postgres_cluster::effective::LossConsent};
 
 /// `status.restore`, and the last completed one while that shows another.
 pub(super) fn build_restores(input: &StatusInput<'_>) -> (Option<RestoreStatus>, Option<RestoreStatus>) {
@@ -64,6 +64,6 @@ pub(super) fn build_upgrade(input: &StatusInput<'_>) -> Option<UpgradeStatus> {
     let backup = known.backup.clone().or(made.filter(|_| known.phase == UpgradePhase::Completed));
     let cluster = input.cluster;
     let asked = cluster.upgrade.as_ref().map(|pending| pending.version).or(cluster.refused_rollback);
-    let requested_generation = asked.map(|version| LossOrder { cluster, version }.requested_generation());
+    let requested_generation = asked.map(|version| LossConsent { cluster, version }.requested_generation());
     Some(UpgradeStatus { backup, kept: input.kept().map(str::to_owned), requested_generation, ..known })
 }

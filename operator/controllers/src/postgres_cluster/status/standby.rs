@@ -48,9 +48,9 @@ pub(super) fn build_standby(input: &StatusInput<'_>) -> Option<StandbyStatus> {
     }
     let stream = find_best_stream(input).filter(|_| known.phase == StandbyPhase::Following);
     let via = stream.map(|(_, it)| if it.blocker.is_none() { StandbyWay::Stream } else { StandbyWay::Archive });
-    let has_demand = input.cluster.standby.as_ref().is_some_and(|standby| standby.promote.is_some());
+    let has_promotion_target = input.cluster.standby.as_ref().is_some_and(|standby| standby.promote.is_some());
     let still_streams = (source_lsn.is_some() && known.lag_bytes.is_some())
-        || (via == Some(StandbyWay::Stream) && via == known.via && !has_demand);
+        || (via == Some(StandbyWay::Stream) && via == known.via && !has_promotion_target);
     if still_streams && is_recent(&known, input.now.wall) {
         return Some(known);
     }

@@ -167,7 +167,7 @@ pub struct ValidatedCluster {
     pub preference: Option<super::ValidatedPreference>,
     /// The data is to be brought to another major version.
     pub upgrade: Option<PendingUpgrade>,
-    /// The spec asks for a rollback to this major version, but nobody has ordered its loss.
+    /// The spec asks for a rollback to this major version, but nobody has consented to its loss.
     pub refused_rollback: Option<u32>,
     /// When instances may restart for a change.
     pub updates: ValidatedUpdates,

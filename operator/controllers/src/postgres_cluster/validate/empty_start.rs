@@ -18,7 +18,7 @@ pub enum EmptyStart {
     /// It has no store, or it gets its data from a recovery or from `restoreOnCreate`.
     Unguarded,
     /// The user wants it empty, whatever the store has.
-    Ordered,
+    Requested,
     /// It starts empty only if the store is proven to have no backup under its name.
     Guarded(Box<GuardedSpec>),
 }
@@ -35,12 +35,12 @@ pub(super) fn validate_empty_start(cluster: &PostgresCluster) -> EmptyStart {
     let spec = &cluster.spec;
     let Some(backup) = &spec.backup else { return EmptyStart::Unguarded };
     let recovers = spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.recovery.is_some());
-    let order = cluster.annotations().get(keys::START_EMPTY);
-    let is_ordered = order.is_some_and(|uid| Some(uid.trim()) == cluster.metadata.uid.as_deref());
+    let request = cluster.annotations().get(keys::START_EMPTY);
+    let is_requested = request.is_some_and(|uid| Some(uid.trim()) == cluster.metadata.uid.as_deref());
     match backup.restore_on_create {
         Some(RestoreOnCreate::IfFound | RestoreOnCreate::Always) => EmptyStart::Unguarded,
-        Some(RestoreOnCreate::Never) => EmptyStart::Ordered,
-        None if is_ordered => EmptyStart::Ordered,
+        Some(RestoreOnCreate::Never) => EmptyStart::Requested,
+        None if is_requested => EmptyStart::Requested,
         None if recovers => EmptyStart::Unguarded,
         None => EmptyStart::Guarded(Box::new(GuardedSpec {
             backup: backup.clone(),

@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 use pgherd_core::{
-    agent_api::{Demand, SourceServerConfig, StandbyConfig, paths},
+    agent_api::{PromotionTarget, SourceServerConfig, StandbyConfig, paths},
     postgres::time::parse_time,
 };
 use pgherd_crds::{
@@ -57,11 +57,11 @@ pub(super) fn validate_standby(cluster: &PostgresCluster, problems: &mut Problem
         generated_passwords: list_generated_passwords(spec),
     });
     match (&promote, &server) {
-        (Some(Demand::DemotionToken(_)), Some(_)) => {
+        (Some(PromotionTarget::DemotionToken(_)), Some(_)) => {
             problems
                 .add(format!("{FIELD}.promote.handover"), "is for the standby of an archive: set controlData instead");
         }
-        (Some(Demand::Shutdown(_)), None) => {
+        (Some(PromotionTarget::Shutdown(_)), None) => {
             problems.add(
                 format!("{FIELD}.promote.controlData"),
                 "is for the standby of a server without an archive: set handover instead",
@@ -89,17 +89,17 @@ pub(super) fn list_waiting_fields(cluster: &PostgresCluster) -> Vec<&'static str
     fields.into_iter().filter(|(_, is_set)| *is_set && cluster.is_standby()).map(|(field, _)| field).collect()
 }
 
-fn validate_promote(promote: &Promote, problems: &mut Problems) -> Option<Demand> {
+fn validate_promote(promote: &Promote, problems: &mut Problems) -> Option<PromotionTarget> {
     match (&promote.reached, &promote.handover, &promote.control_data) {
         (Some(time), None, None) => {
             let time = parse_time(time).ok_or("must be a time with a zone, such as 2026-11-22T02:00:00Z");
-            problems.keep(&format!("{FIELD}.promote.reached"), time).map(Demand::Reached)
+            problems.keep(&format!("{FIELD}.promote.reached"), time).map(PromotionTarget::Reached)
         }
         (None, None, Some(text)) => {
-            problems.keep(&format!("{FIELD}.promote.controlData"), text.parse()).map(Demand::Shutdown)
+            problems.keep(&format!("{FIELD}.promote.controlData"), text.parse()).map(PromotionTarget::Shutdown)
         }
         (None, Some(token), None) => {
-            problems.keep(&format!("{FIELD}.promote.handover"), token.parse()).map(Demand::DemotionToken)
+            problems.keep(&format!("{FIELD}.promote.handover"), token.parse()).map(PromotionTarget::DemotionToken)
         }
         _ => {
             problems.add(format!("{FIELD}.promote"), "give exactly one of reached, handover and controlData");
@@ -139,9 +139,9 @@ mod tests {
     };
 
     #[test]
-    fn a_demand_is_read_as_postgresql_prints_a_time_and_a_cut_token_is_refused() {
+    fn a_promotion_target_is_read_as_postgresql_prints_a_time_and_a_cut_token_is_refused() {
         let promote = validated(&standby("{promote: {reached: '2026-12-26 15:03:10+01'}}")).standby.unwrap().promote;
-        assert_eq!(promote, Some(Demand::Reached("2026-12-26T14:03:10Z".parse().unwrap())));
+        assert_eq!(promote, Some(PromotionTarget::Reached("2026-12-26T14:03:10Z".parse().unwrap())));
         let refused = validate(&standby("{promote: {handover: pgherd1-AAAA}}")).unwrap_err().to_string();
         assert!(refused.contains("promote.handover: this is not a complete token"), "{refused}");
     }

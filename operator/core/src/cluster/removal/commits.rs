@@ -26,7 +26,7 @@ pub enum Custody {
 pub enum Whereabouts {
     /// The primary that serves has all of them.
     Served,
-    /// The primary lacks some WAL, but no client relies on it, or a user has ordered its loss.
+    /// The primary lacks some WAL, but no client relies on it, or a user has asked for its loss.
     Unneeded,
     /// A user has given the missing commits up by name.
     GivenUp,
@@ -73,7 +73,7 @@ impl DivergentTail {
     #[must_use]
     pub fn locate_commits(&self) -> Whereabouts {
         match (self.lost.as_ref().map(|lost| lost.fate), &self.custody) {
-            (None | Some(BranchVerdict::Ordered | BranchVerdict::Harmless), _) => Whereabouts::Unneeded,
+            (None | Some(BranchVerdict::Requested | BranchVerdict::Harmless), _) => Whereabouts::Unneeded,
             (Some(BranchVerdict::Dismissed), _) => Whereabouts::GivenUp,
             (Some(BranchVerdict::Lost), Some(Custody::Store)) => Whereabouts::Store,
             (Some(BranchVerdict::Lost), Some(Custody::Copy { .. })) => Whereabouts::CopyOnVolume,

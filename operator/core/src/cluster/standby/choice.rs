@@ -3,18 +3,18 @@
 use std::cmp::Reverse;
 
 use crate::{
-    agent_api::{Demand, FollowerStage, InstanceStatus, Verdict},
+    agent_api::{FollowerStage, InstanceStatus, PromotionTarget, Verdict},
     cluster::{
         register::{Register, Term},
         transitions::register_bootstrapped,
     },
 };
 
-/// Once one follower meets the demand, the others get so many milliseconds to meet it too. A silent one may be further, and one that is level
-/// joins the new primary without a copy.
+/// Once one follower meets the promotion target, the others get so many milliseconds to meet it too. A silent one may be further, and one
+/// that is level joins the new primary without a copy.
 pub const TIMEOUT_MS: u64 = 10_000;
 
-/// What comes of a demand.
+/// What comes of a promotion target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Choice<'a> {
     /// This follower meets it, and is the furthest of those that do.
@@ -32,9 +32,9 @@ pub enum Choice<'a> {
 
 /// Chooses among all instances that the spec asks for; None stands for one that does not answer.
 #[must_use]
-pub fn choose_follower<'a>(demand: &Demand, instances: &[Option<&'a InstanceStatus>]) -> Choice<'a> {
+pub fn choose_follower<'a>(target: &PromotionTarget, instances: &[Option<&'a InstanceStatus>]) -> Choice<'a> {
     let verdict = |status: &'a InstanceStatus| {
-        status.follower.as_ref()?.answer.as_ref().filter(|(asked, _)| asked == demand).map(|(_, verdict)| verdict)
+        status.follower.as_ref()?.answer.as_ref().filter(|(asked, _)| asked == target).map(|(_, verdict)| verdict)
     };
     let mut judged: Vec<_> =
         instances.iter().flatten().filter_map(|status| Some((*status, verdict(status)?))).collect();
@@ -83,11 +83,11 @@ mod tests {
 
     use super::*;
 
-    const DEMAND: Demand = Demand::Reached(Timestamp::UNIX_EPOCH);
+    const TARGET: PromotionTarget = PromotionTarget::Reached(Timestamp::UNIX_EPOCH);
 
     fn follower(pod: &str, timeline: u32, lsn: &str, verdict: Verdict) -> InstanceStatus {
         let reached = json!({"timeline": timeline, "lsn": lsn, "time": Timestamp::UNIX_EPOCH});
-        let follower = json!({"stage": "Following", "reached": reached, "answer": (DEMAND, verdict)});
+        let follower = json!({"stage": "Following", "reached": reached, "answer": (TARGET, verdict)});
         let status = json!({"pod": pod, "podUid": "u", "bootNonce": "n", "phase": "Replica", "postgresUp": true,
             "isPrimary": false, "term": 0, "sealedTerm": 0, "follower": follower});
         serde_json::from_value(status).unwrap()
@@ -97,15 +97,15 @@ mod tests {
     fn the_furthest_follower_on_the_newest_timeline_is_chosen() {
         let (abandoned, behind) = (follower("a", 1, "0/900", Verdict::Met), follower("b", 2, "0/500", Verdict::Met));
         let best = follower("c", 2, "0/600", Verdict::Met);
-        let choice = choose_follower(&DEMAND, &[Some(&abandoned), Some(&behind), Some(&best)]);
+        let choice = choose_follower(&TARGET, &[Some(&abandoned), Some(&behind), Some(&best)]);
         assert_eq!(choice, Choice::Best { status: &best, is_unanimous: true });
-        let choice = choose_follower(&DEMAND, &[Some(&behind), None]);
+        let choice = choose_follower(&TARGET, &[Some(&behind), None]);
         assert_eq!(choice, Choice::Best { status: &behind, is_unanimous: false });
     }
 
     #[test]
-    fn an_answer_to_another_demand_promotes_nobody() {
-        let (later, met) = (Demand::Reached(Timestamp::MAX), follower("a", 1, "0/900", Verdict::Met));
+    fn an_answer_to_another_promotion_target_promotes_nobody() {
+        let (later, met) = (PromotionTarget::Reached(Timestamp::MAX), follower("a", 1, "0/900", Verdict::Met));
         assert!(matches!(choose_follower(&later, &[Some(&met)]), Choice::Pending(_)));
     }
 
@@ -113,7 +113,7 @@ mod tests {
     fn one_refusal_outweighs_followers_that_have_not_seen_its_cause() {
         let (met, refused) =
             (follower("a", 1, "0/9", Verdict::Met), follower("b", 1, "0/5", Verdict::Refused("stale".into())));
-        assert_eq!(choose_follower(&DEMAND, &[Some(&met), Some(&refused)]), Choice::Refused("stale".into()));
+        assert_eq!(choose_follower(&TARGET, &[Some(&met), Some(&refused)]), Choice::Refused("stale".into()));
     }
 
     #[test]

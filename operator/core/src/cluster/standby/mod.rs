@@ -2,11 +2,11 @@
 //! until the promotion. So elections know nothing of it.
 
 pub mod choice;
-pub mod demand;
 pub mod following;
 pub mod former_server;
 pub mod outside_replica;
 pub mod plain_rules;
+pub mod promotion_target;
 pub mod server;
 pub mod shutdown_proof;
 pub mod stream;

@@ -8,7 +8,7 @@ use pgherd_crds::{
     names::keys,
     v1alpha1::{conditions::STALLED, postgres_cluster::ScriptRun},
 };
-use pgherd_loader::order::{IS_BEING_READ, READERS_PREFIX};
+use pgherd_loader::protocol::{IS_BEING_READ, READERS_PREFIX};
 use serde_json::{Value, json};
 use uuid::Uuid;
 

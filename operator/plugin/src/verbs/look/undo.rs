@@ -71,10 +71,10 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry
     let explain = |error| explain_failure(session, call, error);
     let mut undo = wait::limit(session, Undo::prepare(&rescue, &accident, call.merge)).await.map_err(explain)?;
     undo.leniency = call.leniency;
-    let wish = undo.find_wish();
+    let wanted = undo.find_wanted();
     // A load that has begun has taken its room already.
-    let is_loading = match &wish {
-        Some(wish) => wait::limit(session, load::find(&into, wish)).await?.is_some(),
+    let is_loading = match &wanted {
+        Some(wanted) => wait::limit(session, load::find(&into, wanted)).await?.is_some(),
         None => false,
     };
     if !is_loading {
@@ -87,8 +87,8 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry
         confirm(call, &format!("This changes the running cluster {}.", call.name)).await?;
         session
             .note_unfinished("An undo happens either completely or not at all. You can repeat the command.".to_owned());
-        if let Some(wish) = &wish {
-            session.note_load(into.pod, &wish.database);
+        if let Some(wanted) = &wanted {
+            session.note_load(into.pod, &wanted.database);
         }
         wait::limit(session, undo.apply(&rescue)).await
     };

@@ -14,7 +14,7 @@ use crate::{
     error::Result,
     json::Fields,
     objects::{Cluster, Text},
-    request::{Demand, Request},
+    request::{PromotionTarget, Request},
     verbs::{
         convert::Verdict,
         gitops::require_suspended,
@@ -89,7 +89,7 @@ async fn try_switch(moving: &Move<'_>, old: &Value, new: Option<&Cluster>, findi
     patch["metadata"] = source::build_fence(&names.new, "dry-run")["metadata"].take();
     findings.add(session.api.require_admission(Write::Merge(&patch), old).await);
     findings.add(session.api.require("get", LEASES, &names.new).await);
-    let promote = Request::Promote(Demand::ControlData("CONTROL DATA".to_owned()));
+    let promote = Request::Promote(PromotionTarget::ControlData("CONTROL DATA".to_owned()));
     match new {
         Some(new) => {
             findings.add(promote.check(new));

@@ -163,7 +163,7 @@ mod tests {
     fn a_source_that_has_run_since_the_promotion_is_not_demoted() {
         let stop = "Database system identifier: 7\nDatabase cluster state: shut down\nLatest checkpoint location: 0/28\n\
             Latest checkpoint's TimeLineID: 1\n";
-        let mut new = crate::request::Request::Promote(crate::request::Demand::ControlData(stop.to_owned()))
+        let mut new = crate::request::Request::Promote(crate::request::PromotionTarget::ControlData(stop.to_owned()))
             .build_patch(typed(&Value::Null));
         new["status"] = json!({"systemId": "7"});
         check_unchanged(stop, typed(&new)).unwrap();

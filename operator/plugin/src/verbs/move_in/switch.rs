@@ -23,7 +23,7 @@ use crate::{
     exec::{Server, describe_failure, failed_to_run},
     json::Fields,
     objects::{Cluster, Text},
-    request::{Demand, Request, build_excerpt},
+    request::{PromotionTarget, Request, build_excerpt},
     terminal,
     verbs::{gitops::require_suspended, take_over::judge_promotion},
     wait::{self, Step},
@@ -119,7 +119,7 @@ impl Switch<'_> {
         session.note_unfinished(format!(
             "The promotion of {new} goes on. Run this command again to make {old} its replica."
         ));
-        let judge = async |new: &Cluster| judge_promotion(new, &read_demand(new), &session.now());
+        let judge = async |new: &Cluster| judge_promotion(new, &read_promotion_target(new), &session.now());
         wait::follow(session, CLUSTERS, new, judge).await.map(|_| None)
     }
 
@@ -160,7 +160,7 @@ impl Switch<'_> {
             };
             let (stop, ()) = tokio::try_join!(await_shutdown(self.moving, old, waiting_for), syncs)?;
             session.say_step(&format!("{old_name} is shut down at {}", stop.checkpoint))?;
-            let promote = Request::Promote(Demand::ControlData(stop.render()));
+            let promote = Request::Promote(PromotionTarget::ControlData(stop.render()));
             let build = |old: &Value, new: &Cluster| match source::is_fenced(old) {
                 true => promote.check(new).map(|()| Some(promote.build_patch(new))),
                 false => Err(Error::Refused(format!("somebody has lifted the fence of {old_name}"))),
@@ -172,7 +172,7 @@ impl Switch<'_> {
             if new.standby().phase != StandbyPhase::Following {
                 return Ok(Step::Done(format!("{name} has every commit")));
             }
-            let step = judge_promotion(new, &read_demand(new), &session.now())?;
+            let step = judge_promotion(new, &read_promotion_target(new), &session.now())?;
             if let Step::Going(text) = &step {
                 waiting_for.clone_from(text);
             }
@@ -189,7 +189,7 @@ impl Switch<'_> {
             bootstrap =
                 new.promote().is_some().then(|| build_excerpt(&json!({"spec": {"bootstrap": null}}), &new.json));
             // The annotation changes the object in any case, so that a delayed patch of an earlier call fails.
-            let mut patch = Request::Promote(read_demand(new)).build_withdrawal();
+            let mut patch = Request::Promote(read_promotion_target(new)).build_withdrawal();
             patch["metadata"] = json!({"annotations": {MARK: self.call}});
             Ok((new.standby().phase == StandbyPhase::Following).then_some(patch))
         };
@@ -225,8 +225,8 @@ impl Switch<'_> {
     }
 }
 
-fn read_demand(new: &Cluster) -> Demand {
-    Demand::ControlData(new.promote().and_then(|promote| promote.control_data.clone()).unwrap_or_default())
+fn read_promotion_target(new: &Cluster) -> PromotionTarget {
+    PromotionTarget::ControlData(new.promote().and_then(|promote| promote.control_data.clone()).unwrap_or_default())
 }
 
 /// The fence is asynchronous: CloudNativePG stops the server some time after the annotation.

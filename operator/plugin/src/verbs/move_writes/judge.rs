@@ -13,7 +13,7 @@ use crate::{
     diagnosis::is_unread,
     error::{DONE, Error, PARTLY_CHECKED, REFUSED, Result},
     objects::{Cluster, Text},
-    request::{MoveOrder, find_answer},
+    request::{CutoverRequest, find_answer},
     screens::migration,
     wait::Step,
 };
@@ -25,13 +25,13 @@ pub(super) struct Effect {
     pub(super) needs_name: bool,
 }
 
-/// Refuses an order that can't be carried out, whatever the operator finds.
-pub(super) fn refuse_order(order: &MoveOrder, status: &MigrationStatus) -> Result<()> {
+/// Refuses a request that can't be carried out, whatever the operator finds.
+pub(super) fn refuse_request(cutover: &CutoverRequest, status: &MigrationStatus) -> Result<()> {
     if !status.phase.is_begun() {
         let why = status.message.given().map(|message| format!(": {message}")).unwrap_or_default();
         return Err(Error::Refused(format!("the copy has not begun{why}")));
     }
-    if order.to == WritesGo::Source && status.phase == MigrationPhase::Leading && status.has_way_back == Some(false) {
+    if cutover.to == WritesGo::Source && status.phase == MigrationPhase::Leading && status.has_way_back == Some(false) {
         return Err(Error::Refused("the source does not follow this cluster, so the writes can't go back.".to_owned()));
     }
     Ok(())
@@ -55,13 +55,13 @@ pub(super) fn describe_move(call: &MoveWrites, status: &MigrationStatus) -> Effe
     Effect { text: parts.join(" "), needs_name: call.force || call.accepted.loses_data() }
 }
 
-/// It fails while a cutover is ordered, because nobody could say where the writes would stay.
+/// It fails while a cutover is requested, because nobody could say where the writes would stay.
 pub(super) fn describe_end(name: &str, spec: &Migration, status: &MigrationStatus) -> Result<Effect> {
     let leads = status.phase == MigrationPhase::Leading;
     if status.phase.is_begun() && leads != (spec.writes == Some(WritesGo::Here)) {
         let flag = if leads { "" } else { " --back" };
         return Err(Error::Refused(format!(
-            "a cutover is ordered, but not done. Wait for it, or withdraw it: kubectl pgherd move-writes {name}{flag}"
+            "a cutover is requested, but not done. Wait for it, or withdraw it: kubectl pgherd move-writes {name}{flag}"
         )));
     }
     let text = match (leads, &status.former_server_writes) {
@@ -89,15 +89,15 @@ pub(super) fn find_dry_exit_code(call: &MoveWrites, cluster: &Cluster) -> i32 {
     }
 }
 
-pub(super) fn judge_move(order: &MoveOrder, cluster: &Cluster) -> Result<Step> {
-    if cluster.spec.migration.as_ref().is_none_or(|spec| spec.writes.unwrap_or_default() != order.to) {
+pub(super) fn judge_move(cutover: &CutoverRequest, cluster: &Cluster) -> Result<Step> {
+    if cluster.spec.migration.as_ref().is_none_or(|spec| spec.writes.unwrap_or_default() != cutover.to) {
         return Err(Error::Failed("Somebody has changed spec.migration meanwhile.".to_owned()));
     }
     let Some(status) = find_answer(cluster) else { return Ok(wait_for_answer(cluster)) };
     let message = status.message.text();
-    // Before the copy has ended, `--back` only withdraws an order.
-    if order.is_done(status) || order.to == WritesGo::Source && status.phase == MigrationPhase::Copying {
-        let last = status.moves.last().filter(|last| last.to == order.to);
+    // Before the copy has ended, `--back` only withdraws a request.
+    if cutover.is_done(status) || cutover.to == WritesGo::Source && status.phase == MigrationPhase::Copying {
+        let last = status.moves.last().filter(|last| last.to == cutover.to);
         return Ok(Step::Done(last.map_or_else(|| format!("the phase is {}", status.phase), migration::describe_move)));
     }
     match (status.failing, &status.error) {

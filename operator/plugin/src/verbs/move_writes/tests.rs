@@ -24,15 +24,19 @@ fn cluster(spec: &Value, status: &Value) -> &'static Cluster {
     typed(&json!({"metadata": {"name": "shop", "generation": 2}, "spec": {"migration": spec}, "status": status}))
 }
 
-fn order(flags: &str, cluster: &Cluster) -> MoveOrder {
-    MoveOrder::new(&call(flags), cluster.spec.migration.as_ref().unwrap(), cluster.status.migration.as_ref().unwrap())
+fn cutover(flags: &str, cluster: &Cluster) -> CutoverRequest {
+    CutoverRequest::new(
+        &call(flags),
+        cluster.spec.migration.as_ref().unwrap(),
+        cluster.status.migration.as_ref().unwrap(),
+    )
 }
 
 #[test]
 fn the_patch_keeps_what_was_accepted_and_never_repeats_an_earlier_force() {
     let patch = |flags, spec, status| {
         let cluster = cluster(&spec, &status);
-        Request::MoveWrites(order(flags, cluster)).build_patch(cluster)["spec"]["migration"].take()
+        Request::MoveWrites(cutover(flags, cluster)).build_patch(cluster)["spec"]["migration"].take()
     };
     assert_eq!(patch("", json!({}), json!({})), json!({"writes": "Here"}));
     assert_eq!(patch("--force", json!({}), json!({})), json!({"writes": "Here", "attempt": 1, "force": true}));
@@ -49,8 +53,8 @@ fn the_patch_keeps_what_was_accepted_and_never_repeats_an_earlier_force() {
 }
 
 #[test]
-fn only_the_answer_to_this_order_ends_the_call_and_only_a_waiting_order_is_taken_back() {
-    let (ours, spec) = (order("", cluster(&json!({}), &json!({}))), json!({"writes": "Here"}));
+fn only_the_answer_to_this_request_ends_the_call_and_only_a_waiting_request_is_taken_back() {
+    let (ours, spec) = (cutover("", cluster(&json!({}), &json!({}))), json!({"writes": "Here"}));
     let judge = |status: Value| {
         let cluster = cluster(&spec, &status);
         let is_open = Request::MoveWrites(ours.clone()).is_open(cluster);
@@ -68,7 +72,7 @@ fn only_the_answer_to_this_order_ends_the_call_and_only_a_waiting_order_is_taken
     assert_eq!(judge(moved), (Ok(Step::Done("the writes moved here, 0.4 s without writes".into())), false));
 
     let earlier = cluster(&spec, &json!({"failing": true}));
-    assert!(!Request::MoveWrites(order("", earlier)).is_open(earlier), "an order of somebody else stays");
+    assert!(!Request::MoveWrites(cutover("", earlier)).is_open(earlier), "a request of somebody else stays");
     assert!(judge_move(&ours, cluster(&json!({"writes": "Source"}), &json!({}))).is_err());
 }
 

@@ -14,7 +14,7 @@ use crate::{
     diagnosis::is_standby,
     error::{Error, Result},
     objects::{Cluster, Text},
-    request::{Demand, PROMOTE, Request},
+    request::{PROMOTE, PromotionTarget, Request},
     screens::describe_progress,
 };
 
@@ -31,7 +31,7 @@ pub(super) fn check_standby(standby: &Cluster) -> Result<()> {
     if let Some(stall) = standby.condition(STALLED, "True").filter(|stall| stall.reason == Reason::PromotedData) {
         return Err(Error::Refused(stall.message.clone()));
     }
-    Request::Promote(Demand::Reached(find_reached(standby)?)).check(standby)
+    Request::Promote(PromotionTarget::Reached(find_reached(standby)?)).check(standby)
 }
 
 pub(super) fn find_reached(standby: &Cluster) -> Result<Timestamp> {

@@ -1,4 +1,4 @@
-//! The demand for the standby of a running server. Only the user can stop that server, so the user brings the evidence.
+//! The promotion target for the standby of a running server. Only the user can stop that server, so the user brings the evidence.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use pgherd_core::postgres::shutdown::Shutdown;
 use crate::{
     error::{Error, Result},
     objects::{Cluster, Text},
-    request::Demand,
+    request::PromotionTarget,
     verbs::files::read_text,
 };
 
@@ -16,7 +16,7 @@ pub(super) fn follows_server(standby: &Cluster) -> bool {
 }
 
 /// Without a file, nothing is promoted: the source probably still takes writes.
-pub(super) fn read_demand(standby: &Cluster, file: Option<&Path>) -> Result<Demand> {
+pub(super) fn read_promotion_target(standby: &Cluster, file: Option<&Path>) -> Result<PromotionTarget> {
     let name = standby.name();
     if !follows_server(standby) {
         return Err(Error::WrongCall(format!(
@@ -33,5 +33,5 @@ pub(super) fn read_demand(standby: &Cluster, file: Option<&Path>) -> Result<Dema
     let text = read_text(file).map_err(|error| Error::Io(format!("read {}", file.display()), error))?;
     let stop: Shutdown =
         text.parse().map_err(|why| Error::Refused(format!("--control-data proves no clean stop, because {why}.")))?;
-    Ok(Demand::ControlData(stop.render()))
+    Ok(PromotionTarget::ControlData(stop.render()))
 }

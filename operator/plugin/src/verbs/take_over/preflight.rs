@@ -13,7 +13,7 @@ use crate::{
     diagnosis::{is_standby, is_unread},
     error::{Error, FIND_OPERATOR, Result},
     objects::{Cluster, Text},
-    request::{Demand, Request},
+    request::{PromotionTarget, Request},
     session::Session,
     terminal,
     verbs::gitops::{find_gitops, require_suspended},
@@ -49,12 +49,12 @@ pub(super) async fn observe_findings(session: &Session, call: &TakeOver, standby
         return Findings::default();
     }
     let mut findings = judge_standby(standby, call.reached.is_some());
-    // The API server checks only the form of a demand.
-    let demand = match follows_server(standby) {
-        true => Demand::ControlData("CONTROL DATA".to_owned()),
-        false => Demand::DemotionToken("pgherd1-TOKEN".to_owned()),
+    // The API server checks only the form of a promotion target.
+    let target = match follows_server(standby) {
+        true => PromotionTarget::ControlData("CONTROL DATA".to_owned()),
+        false => PromotionTarget::DemotionToken("pgherd1-TOKEN".to_owned()),
     };
-    try_request(session, call, standby, &Request::Promote(demand), &mut findings).await;
+    try_request(session, call, standby, &Request::Promote(target), &mut findings).await;
     if call.is_regional() && !follows_server(standby) {
         let outcome = observe_source(session, call, standby, &mut findings).await;
         findings.add(outcome);
@@ -129,8 +129,8 @@ pub(in crate::verbs) fn judge_standby(standby: &Cluster, is_forced: bool) -> Fin
 }
 
 /// In a dry run, reports control data that the operator would refuse.
-pub(super) fn check_control_data(call: &TakeOver, standby: &Cluster, demand: &Demand) -> Result<()> {
-    let (Demand::ControlData(text), Some(own)) = (demand, standby.standby().system_id.given()) else {
+pub(super) fn check_control_data(call: &TakeOver, standby: &Cluster, target: &PromotionTarget) -> Result<()> {
+    let (PromotionTarget::ControlData(text), Some(own)) = (target, standby.standby().system_id.given()) else {
         return Ok(());
     };
     if !call.change.dry_run || text.parse::<Shutdown>().is_ok_and(|stop| stop.system_id == own) {

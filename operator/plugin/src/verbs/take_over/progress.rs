@@ -13,7 +13,7 @@ use crate::{
     diagnosis::{State, find_state, is_unread},
     error::{Error, Result},
     objects::{Cluster, Text},
-    request::Demand,
+    request::PromotionTarget,
     time,
     wait::Step,
 };
@@ -28,17 +28,17 @@ pub(super) fn judge_demotion(source: &Cluster) -> Result<Step> {
     judge_unfinished(source, Reason::RetirementBlocked)
 }
 
-pub(in crate::verbs) fn judge_promotion(standby: &Cluster, demand: &Demand, now: &Zoned) -> Result<Step> {
+pub(in crate::verbs) fn judge_promotion(standby: &Cluster, target: &PromotionTarget, now: &Zoned) -> Result<Step> {
     let name = standby.name();
     match (standby.status.system_id.given(), find_state(standby)) {
-        (Some(_), State::Writes) => Ok(Step::Done(match (demand, standby.standby().reached_time.time()) {
-            (Demand::Reached(_), Some(time)) => {
+        (Some(_), State::Writes) => Ok(Step::Done(match (target, standby.standby().reached_time.time()) {
+            (PromotionTarget::Reached(_), Some(time)) => {
                 format!("{name} takes writes, and has what was committed by {}", time::second(time, now))
             }
             _ => format!("{name} takes writes"),
         })),
         (Some(_), _) => Ok(Step::Going("waiting until commits work".to_owned())),
-        (None, _) if !demand.is_set(standby) => Err(Error::Failed("promote was changed meanwhile.".to_owned())),
+        (None, _) if !target.is_set(standby) => Err(Error::Failed("promote was changed meanwhile.".to_owned())),
         (None, _) => judge_unfinished(standby, Reason::PromotionRefused),
     }
 }
@@ -71,17 +71,17 @@ mod tests {
 
     #[test]
     fn a_refusal_of_an_earlier_token_is_not_taken_for_ours() {
-        let demand = Demand::DemotionToken("pgherd1-A".to_owned());
+        let target = PromotionTarget::DemotionToken("pgherd1-A".to_owned());
         let mut refused = set(standby(), "Stalled=True PromotionRefused", 0, "the token is stale");
         refused["spec"]["bootstrap"]["recovery"]["target"]["standby"] = json!({"promote": {"handover": "pgherd1-A"}});
         assert_eq!(
-            judge_promotion(typed(&refused), &demand, &now()).unwrap_err().to_string(),
+            judge_promotion(typed(&refused), &target, &now()).unwrap_err().to_string(),
             "Refused: the token is stale"
         );
         refused["metadata"]["generation"] = json!(99);
-        assert_eq!(judge_promotion(typed(&refused), &demand, &now()).unwrap(), Step::Unanswered);
+        assert_eq!(judge_promotion(typed(&refused), &target, &now()).unwrap(), Step::Unanswered);
         assert_eq!(
-            judge_promotion(typed(&cluster()), &demand, &now()).unwrap(),
+            judge_promotion(typed(&cluster()), &target, &now()).unwrap(),
             Step::Done("old takes writes".to_owned())
         );
     }

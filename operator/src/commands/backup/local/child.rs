@@ -1,4 +1,4 @@
-//! `pgherd local-backup`: the process that the agent starts. It reads its order from standard input, writes lines to standard output,
+//! `pgherd local-backup`: the process that the agent starts. It reads its task from standard input, writes lines to standard output,
 //! and ends early when it is told to or when nobody reads them.
 
 use std::{
@@ -15,7 +15,7 @@ use pgherd_backup::{
     replication::ConnectOptions,
 };
 use pgherd_controllers::{job_api::backup::outcome::BackupOutcome, telemetry::logs};
-use pgherd_core::backup::{compression::choose_level, local::LocalBackupOrder, windows::Beside};
+use pgherd_core::backup::{compression::choose_level, local::LocalBackupTask, windows::Beside};
 use tokio::{
     sync::watch,
     time::{MissedTickBehavior, interval},
@@ -28,32 +28,32 @@ use crate::commands::{
     process::{build_runtime, cancel_on_signal},
 };
 
-/// An order is one short JSON text.
-const MAX_ORDER: u64 = 1 << 20;
+/// A task is one short JSON text.
+const MAX_TASK: u64 = 1 << 20;
 /// How often it says how far it is.
 const SAY_EVERY: Duration = Duration::from_secs(2);
 /// In pg_hba.conf `all` does not mean physical replication, but it does mean this database.
 const DATABASE: &str = "postgres";
 
-/// Carries the order out; the exit code says whether the backup is in the store.
+/// Carries the task out; the exit code says whether the backup is in the store.
 ///
 /// # Errors
-/// When no order can be read, no runtime can be made, or the end cannot be said.
+/// When no task can be read, no runtime can be made, or the end cannot be said.
 pub fn run() -> Result<ExitCode, Box<dyn Error>> {
     logs::start_on_stderr();
     let mut text = Vec::new();
-    io::stdin().lock().take(MAX_ORDER).read_to_end(&mut text)?;
-    let order: LocalBackupOrder = serde_json::from_slice(&text)?;
+    io::stdin().lock().take(MAX_TASK).read_to_end(&mut text)?;
+    let task: LocalBackupTask = serde_json::from_slice(&text)?;
     let runtime = build_runtime()?;
-    let outcome = runtime.block_on(perform(order));
+    let outcome = runtime.block_on(perform(task));
     say(&Line::Outcome(outcome.clone()))?;
     runtime.shutdown_timeout(Duration::from_secs(2));
     Ok(if matches!(outcome, BackupOutcome::Completed(_)) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-async fn perform(order: LocalBackupOrder) -> BackupOutcome {
+async fn perform(task: LocalBackupTask) -> BackupOutcome {
     let (started, started_at) = (Instant::now(), render_time(Timestamp::now()));
-    let options = match build_options(order) {
+    let options = match build_options(task) {
         Ok(options) => options,
         Err(error) => return BackupOutcome::Failed(bad_config(&error)),
     };
@@ -68,8 +68,8 @@ async fn perform(order: LocalBackupOrder) -> BackupOutcome {
     conclude(done, started_at, started)
 }
 
-fn build_options(order: LocalBackupOrder) -> Result<BackupOptions, pgherd_core::backup::compression::LevelError> {
-    let LocalBackupOrder { request, data, socket_dir, port, user, allowance } = order;
+fn build_options(task: LocalBackupTask) -> Result<BackupOptions, pgherd_core::backup::compression::LevelError> {
+    let LocalBackupTask { request, data, socket_dir, port, user, allowance } = task;
     let connect = ConnectOptions {
         server_name: socket_dir.clone(),
         host: socket_dir,

@@ -21,10 +21,10 @@ use crate::{
     state::migration::{CutoverDryRun, DryRunMemory, Job, Remembered},
 };
 
-/// Without an order, it runs for at most one part in so many of the time.
+/// Without a request, it runs for at most one part in so many of the time.
 const REST_FACTOR: u32 = 50;
 const SHORTEST_REST: Duration = Duration::from_secs(60);
-/// With an order, a result holds for this long, plus twice as long as it took.
+/// With a request, a result holds for this long, plus twice as long as it took.
 const FRESH: Duration = Duration::from_secs(10);
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -35,17 +35,17 @@ struct Work {
     viewers: Vec<Session>,
     choice: Choice,
     limit: Duration,
-    is_ordered: bool,
+    is_requested: bool,
 }
 
-/// None while it runs. With an order to move, the result is a recent one. Otherwise the last one stands while the next one is made.
+/// None while it runs. With a request for a cutover, the result is a recent one. Otherwise the last one stands while the next one is made.
 pub(crate) async fn perform_dry_run(
     pair: Pair<'_>,
     choice: Choice,
-    is_ordered: bool,
+    is_requested: bool,
     memory: &mut DryRunMemory,
 ) -> Result<Option<CutoverDryRun>, SqlError> {
-    let question = format!("{} {is_ordered} {}", pair.we_lead, pair.plan.name_question());
+    let question = format!("{} {is_requested} {}", pair.we_lead, pair.plan.name_question());
     if memory.question != question {
         *memory = DryRunMemory { question, ..DryRunMemory::default() };
     }
@@ -58,7 +58,7 @@ pub(crate) async fn perform_dry_run(
             }
         }
         let (admin, links) = (pair.connect_leader().await?, pair.open_links().await?);
-        let work = Work { admin, links, viewers, choice, limit: pair.extra_pause(), is_ordered };
+        let work = Work { admin, links, viewers, choice, limit: pair.extra_pause(), is_requested };
         memory.job = Some(Job::start(async move { work.run().await.map_err(|error| describe_chain(&error)) }));
     }
     if let Some((outcome, taken)) = Job::finish(&mut memory.job).await {
@@ -67,12 +67,12 @@ pub(crate) async fn perform_dry_run(
             ..CutoverDryRun::default()
         };
         let dry_run = outcome.unwrap_or_else(refuse);
-        let lasts = if is_ordered { FRESH + 2 * taken } else { SHORTEST_REST.max(taken * REST_FACTOR) };
+        let lasts = if is_requested { FRESH + 2 * taken } else { SHORTEST_REST.max(taken * REST_FACTOR) };
         memory.last = Some(Remembered::new(String::new(), dry_run, lasts));
     }
     let last = memory.last.as_ref().map(|last| last.answer.clone());
     // A blocker stays in the status until it is seen to be gone.
-    Ok(last.filter(|last| !is_ordered || memory.job.is_none() || !last.blockers.is_empty()))
+    Ok(last.filter(|last| !is_requested || memory.job.is_none() || !last.blockers.is_empty()))
 }
 
 impl Work {
@@ -87,7 +87,7 @@ impl Work {
         }
         let mut unfilled = Vec::new();
         for (link, own) in self.links.iter().zip(&self.viewers) {
-            if self.is_ordered {
+            if self.is_requested {
                 self.refresh_views(link, own).await?;
             }
             let is_wanted =

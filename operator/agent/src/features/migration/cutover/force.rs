@@ -1,4 +1,4 @@
-//! Opens this cluster although its source does not answer, if the user has ordered that.
+//! Opens this cluster although its source does not answer, if the user has asked for that.
 
 use pgherd_core::agent_api::{MigrationGoal, MigrationOutlook, MigrationPhase, MigrationReport, MigrationRequest};
 
@@ -10,7 +10,7 @@ use crate::{
         end::{advance_sequences, find_begun},
         follow::{failures::count_copied, guard},
         servers::{
-            journal::{Forced, Journal, Order},
+            journal::{CutoverRequest, Forced, Journal},
             objects::note_arrival,
             side::Side,
             subscription::drop_subscription,
@@ -26,15 +26,15 @@ pub(crate) async fn without_source(
     trouble: MigrationError,
     memory: &mut MigrationMemory,
 ) -> Result<MigrationReport, MigrationError> {
-    let (ours, order) = (find_begun(layout).await?, Order::of(request));
-    if ours.databases.is_empty() || order.goal != MigrationGoal::Here {
+    let (ours, requested) = (find_begun(layout).await?, CutoverRequest::of(request));
+    if ours.databases.is_empty() || requested.goal != MigrationGoal::Here {
         return Err(trouble);
     }
     let mut journal = Journal::read(&ours).await?;
-    if ours.is_open().await? == Some(false) && journal.is_forced(order) {
+    if ours.is_open().await? == Some(false) && journal.is_forced(requested) {
         // Work that still waits for the source must not write here once clients do.
         *memory = MigrationMemory::default();
-        open(&ours, order, &trouble, &mut journal).await?;
+        open(&ours, requested, &trouble, &mut journal).await?;
     }
     match journal.forced {
         Some(Forced { missing, .. }) if ours.is_open().await? == Some(true) => {
@@ -53,12 +53,12 @@ pub(crate) fn describe_missing(missing: &str) -> String {
 
 async fn open(
     ours: &Side,
-    order: Order,
+    requested: CutoverRequest,
     trouble: &MigrationError,
     journal: &mut Journal,
 ) -> Result<(), MigrationError> {
     // After an interruption, the first account is the right one.
-    if journal.forced.as_ref().is_none_or(|forced| forced.order != order) {
+    if journal.forced.as_ref().is_none_or(|forced| forced.requested != requested) {
         let mut missing = vec![format!(
             "the source did not answer ({}), so it was not closed. This cluster may lack its last transactions, and its changes of large \
              objects, unlogged tables and extensions' tables since the last dry run",
@@ -68,7 +68,8 @@ async fn open(
         missing.extend((copied < all).then(|| format!("only {copied} of {all} tables were copied")));
         missing.extend(journal.lost.take());
         note_arrival(ours).await?;
-        (journal.forced, journal.lost) = (Some(Forced { order, missing: missing.join("; ") }), Some(FORCED.to_owned()));
+        (journal.forced, journal.lost) =
+            (Some(Forced { requested, missing: missing.join("; ") }), Some(FORCED.to_owned()));
         (journal.attempt, journal.synced) = (None, None);
         journal.write(ours).await?;
     }

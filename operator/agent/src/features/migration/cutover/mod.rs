@@ -19,7 +19,7 @@ use super::{
     proof::{Standing, name_table},
     report::Situation,
     servers::{
-        journal::{Attempt, Journal, Order},
+        journal::{Attempt, CutoverRequest, Journal},
         objects::count_marks,
         pair::Pair,
         side::Side,
@@ -46,9 +46,9 @@ pub(super) async fn cut_over(
     journal: &mut Journal,
     memory: &mut MigrationMemory,
 ) -> Result<Option<MigrationReport>, MigrationError> {
-    let order = Order::of(pair.plan.request);
+    let requested = CutoverRequest::of(pair.plan.request);
     let start = pair.theirs.admin.list(LAST_START).await?.concat();
-    if let Some(error) = journal.find_error(order, &start) {
+    if let Some(error) = journal.find_error(requested, &start) {
         situation.error = Some(describe_failure(&error));
         return Ok(None);
     }
@@ -88,8 +88,8 @@ async fn try_move(
     journal: &mut Journal,
     memory: &mut MigrationMemory,
 ) -> Result<Option<MigrationReport>, MigrationError> {
-    let order = Order::of(pair.plan.request);
-    let is_forced = journal.is_forced(order);
+    let requested = CutoverRequest::of(pair.plan.request);
+    let is_forced = journal.is_forced(requested);
     if !is_forced && !situation.list_doubts().is_empty() {
         return Ok(None);
     }
@@ -107,7 +107,7 @@ async fn try_move(
         return Ok(None);
     }
     let terms = Terms {
-        order,
+        requested,
         has_failback: !is_forced && (pair.we_lead || failback::is_wanted(pair.plan)),
         schemas,
         standing: &situation.standing,
@@ -124,7 +124,7 @@ async fn try_move(
             memory.dry_run = DryRunMemory::default();
         }
     })?;
-    journal.attempt = Some(Attempt::Closing { order, count: journal.count_closings(order) + 1, start });
+    journal.attempt = Some(Attempt::Closing { requested, count: journal.count_closings(requested) + 1, start });
     journal.write(pair.ours).await?;
     let ending = pause::run(pair, &terms, prepared, journal).await?;
     Ok(Some(conclude(pair, &terms, ending, journal, memory)))
@@ -175,11 +175,11 @@ pub(super) async fn choose(pair: Pair<'_>, journal: &Journal) -> Result<Choice, 
 pub(super) async fn perform_dry_run(
     pair: Pair<'_>,
     choice: Choice,
-    is_ordered: bool,
+    is_requested: bool,
     situation: &mut Situation,
     memory: &mut DryRunMemory,
 ) -> Result<bool, SqlError> {
-    let Some(mut found) = dry_run::perform_dry_run(pair, choice, is_ordered, memory).await? else {
+    let Some(mut found) = dry_run::perform_dry_run(pair, choice, is_requested, memory).await? else {
         situation.progress.push("the dry run of the cutover is under way".to_owned());
         return Ok(false);
     };

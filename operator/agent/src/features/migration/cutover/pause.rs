@@ -16,7 +16,7 @@ use crate::{
         preflight::writers::refuse_clients,
         proof::{self, Standing},
         servers::{
-            journal::{Attempt, FinalSyncRecord, Forced, Journal, Order},
+            journal::{Attempt, CutoverRequest, FinalSyncRecord, Forced, Journal},
             mark,
             objects::count_marks,
             pair::Pair,
@@ -33,7 +33,7 @@ pub(crate) const FORCED: &str = "a forced move has ended the replication";
 
 /// What one cutover has to observe.
 pub(super) struct Terms<'a> {
-    pub(super) order: Order,
+    pub(super) requested: CutoverRequest,
     /// The former leader is to follow, so the new one needs slots.
     pub(super) has_failback: bool,
     /// The schemas of a leader whose guard may miss a change.
@@ -101,7 +101,7 @@ async fn give_up(
     if is_interruption(&error) {
         return Err(MigrationError::Waits(format!("the move was interrupted, and goes on by itself: {why}")));
     }
-    journal.attempt = Some(Attempt::Failed { order: terms.order, error: why.clone() });
+    journal.attempt = Some(Attempt::Failed { requested: terms.requested, error: why.clone() });
     journal.write(&pair.reconnect(true).await?).await?;
     Ok(Ending::Failed(why))
 }
@@ -134,7 +134,8 @@ async fn pass_on(
             [arrived, copied, synced.map(drop)].into_iter().filter_map(Result::err).map(|error| describe_chain(&error));
         let missing = Vec::from_iter(overruled.iter().cloned().chain(errors)).join("; ");
         let missing = if missing.is_empty() { "nothing is known to be missing".to_owned() } else { missing };
-        (journal.forced, journal.lost) = (Some(Forced { order: terms.order, missing }), Some(FORCED.to_owned()));
+        (journal.forced, journal.lost) =
+            (Some(Forced { requested: terms.requested, missing }), Some(FORCED.to_owned()));
     } else {
         let described = async {
             if let Some(schemas) = &terms.schemas {
@@ -166,7 +167,7 @@ async fn pass_on(
         marks,
     };
     (journal.attempt, journal.synced) =
-        (Some(Attempt::Opening(terms.order)), Some(synced).filter(|_| has_synced && !pair.we_lead));
+        (Some(Attempt::Opening(terms.requested)), Some(synced).filter(|_| has_synced && !pair.we_lead));
     journal.write(pair.ours).await?;
     Ok(slots)
 }

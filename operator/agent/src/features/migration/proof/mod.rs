@@ -27,7 +27,7 @@ use crate::{
     },
 };
 
-/// Without an order to move, reading the catalogs or the tables takes at most one part in so many of the time.
+/// Without a request for a cutover, reading the catalogs or the tables takes at most one part in so many of the time.
 const REST_FACTOR: u32 = 20;
 
 /// How far the proof is.
@@ -46,10 +46,10 @@ pub(super) struct Standing {
 /// Goes on with the proof. The follower's tables must all be copied, and be watched.
 pub(super) async fn advance(
     pair: Pair<'_>,
-    is_ordered: bool,
+    is_requested: bool,
     memory: &mut ProofMemory,
 ) -> Result<Standing, MigrationError> {
-    let baseline = recall_baseline(pair, is_ordered, memory).await?;
+    let baseline = recall_baseline(pair, is_requested, memory).await?;
     let Some(streams) = &baseline.streams else {
         let progress = Some("the tables are compared once the other server receives changes".to_owned());
         return Ok(Standing { progress, ..Standing::default() });
@@ -58,7 +58,7 @@ pub(super) async fn advance(
         (memory.job, memory.proofs) = (None, Proofs::default());
         memory.streams.clone_from(streams);
     }
-    let trouble = compare_due(pair, &baseline, is_ordered, memory).await?;
+    let trouble = compare_due(pair, &baseline, is_requested, memory).await?;
     let tally = memory.proofs.tally(&baseline);
     // A change of the source's table is a new cause of differences, against which no copy has been tried yet.
     memory.copied_again.retain(|table, definition| {
@@ -83,10 +83,10 @@ pub(super) async fn advance(
     Ok(Standing { blockers, progress, compared, busy: tally.busy, baseline })
 }
 
-async fn recall_baseline(pair: Pair<'_>, is_ordered: bool, memory: &mut ProofMemory) -> Result<Baseline, SqlError> {
+async fn recall_baseline(pair: Pair<'_>, is_requested: bool, memory: &mut ProofMemory) -> Result<Baseline, SqlError> {
     let (question, began) = (format!("{} {}", pair.we_lead, pair.plan.name_question()), Instant::now());
     if let Some(known) = memory.baseline.as_ref().and_then(|known| known.recall(&question))
-        && !is_ordered
+        && !is_requested
         && known.streams == baseline::observe_streams(pair).await?
     {
         return Ok(known.clone());
@@ -100,13 +100,13 @@ async fn recall_baseline(pair: Pair<'_>, is_ordered: bool, memory: &mut ProofMem
 async fn compare_due(
     pair: Pair<'_>,
     baseline: &Baseline,
-    is_ordered: bool,
+    is_requested: bool,
     memory: &mut ProofMemory,
 ) -> Result<Option<String>, SqlError> {
     let due = memory.proofs.tally(baseline).due;
     if memory.job.is_none()
         && !due.is_empty()
-        && (is_ordered || memory.rests_until.is_none_or(|end| end <= Instant::now()))
+        && (is_requested || memory.rests_until.is_none_or(|end| end <= Instant::now()))
     {
         let work =
             reading::prove_all(pair.connect_leader().await?, pair.open_links().await?, due, memory.proofs.clone());

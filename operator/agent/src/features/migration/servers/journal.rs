@@ -35,7 +35,7 @@ pub(crate) struct Journal {
 /// What the user has asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct Order {
+pub(crate) struct CutoverRequest {
     pub(crate) goal: MigrationGoal,
     attempt: u32,
     force: bool,
@@ -47,14 +47,16 @@ pub(crate) struct Order {
 pub(crate) enum Attempt {
     /// The leader was closed `count` times. `start` says when the source's PostgreSQL had last started or recovered from a crash.
     Closing {
-        order: Order,
+        #[serde(rename = "order")]
+        requested: CutoverRequest,
         count: u32,
         start: String,
     },
     /// The follower has everything, and may be open already.
-    Opening(Order),
+    Opening(CutoverRequest),
     Failed {
-        order: Order,
+        #[serde(rename = "order")]
+        requested: CutoverRequest,
         error: String,
     },
 }
@@ -62,7 +64,8 @@ pub(crate) enum Attempt {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Forced {
-    pub(crate) order: Order,
+    #[serde(rename = "order")]
+    pub(crate) requested: CutoverRequest,
     /// For people.
     pub(crate) missing: String,
 }
@@ -77,7 +80,7 @@ pub(crate) struct FinalSyncRecord {
     pub(crate) marks: i64,
 }
 
-impl Order {
+impl CutoverRequest {
     pub(crate) fn of(request: &MigrationRequest) -> Self {
         Self { goal: request.goal, attempt: request.options.attempt, force: request.options.force }
     }
@@ -108,24 +111,27 @@ impl Journal {
     }
 
     /// `force` that has stayed in the manifest must not force a cutover in the other direction too.
-    pub(crate) fn is_forced(&self, order: Order) -> bool {
-        order.force
-            && self.forced.as_ref().is_none_or(|last| last.order == order || last.order.attempt != order.attempt)
+    pub(crate) fn is_forced(&self, requested: CutoverRequest) -> bool {
+        requested.force
+            && self
+                .forced
+                .as_ref()
+                .is_none_or(|last| last.requested == requested || last.requested.attempt != requested.attempt)
     }
 
-    /// How often the leader was closed for this order.
-    pub(crate) fn count_closings(&self, wanted: Order) -> u32 {
+    /// How often the leader was closed for this request.
+    pub(crate) fn count_closings(&self, wanted: CutoverRequest) -> u32 {
         match &self.attempt {
-            Some(Attempt::Closing { order, count, .. }) if *order == wanted => *count,
+            Some(Attempt::Closing { requested, count, .. }) if *requested == wanted => *count,
             _ => 0,
         }
     }
 
-    /// Why the leader must not be closed again for this order. `present_start` is the present value of the field `start`.
-    pub(crate) fn find_error(&self, wanted: Order, present_start: &str) -> Option<String> {
+    /// Why the leader must not be closed again for this request. `present_start` is the present value of the field `start`.
+    pub(crate) fn find_error(&self, wanted: CutoverRequest, present_start: &str) -> Option<String> {
         match self.attempt.as_ref()? {
-            Attempt::Failed { order, error } if *order == wanted => Some(error.clone()),
-            Attempt::Closing { order, start, .. } if *order == wanted && start != present_start => {
+            Attempt::Failed { requested, error } if *requested == wanted => Some(error.clone()),
+            Attempt::Closing { requested, start, .. } if *requested == wanted && start != present_start => {
                 Some("the source's PostgreSQL has crashed or restarted meanwhile".to_owned())
             }
             _ => (self.count_closings(wanted) >= CLOSINGS).then(|| format!("it was interrupted {CLOSINGS} times")),
@@ -150,25 +156,26 @@ async fn locate(ours: &Side) -> Result<Option<(&Session, Option<String>)>, SqlEr
 mod tests {
     use super::*;
 
-    const ORDER: Order = Order { goal: MigrationGoal::Here, attempt: 0, force: true };
+    const REQUEST: CutoverRequest = CutoverRequest { goal: MigrationGoal::Here, attempt: 0, force: true };
 
     #[test]
     fn an_interrupted_move_goes_on_unless_the_source_has_crashed_or_it_happens_again_and_again() {
         let after = |count| Journal {
-            attempt: Some(Attempt::Closing { order: ORDER, count, start: "1".into() }),
+            attempt: Some(Attempt::Closing { requested: REQUEST, count, start: "1".into() }),
             ..Journal::default()
         };
-        assert_eq!(after(2).find_error(ORDER, "1"), None);
-        assert!(after(1).find_error(ORDER, "2").is_some() && after(3).find_error(ORDER, "1").is_some());
-        assert_eq!(after(3).find_error(Order { attempt: 1, ..ORDER }, "2"), None);
+        assert_eq!(after(2).find_error(REQUEST, "1"), None);
+        assert!(after(1).find_error(REQUEST, "2").is_some() && after(3).find_error(REQUEST, "1").is_some());
+        assert_eq!(after(3).find_error(CutoverRequest { attempt: 1, ..REQUEST }, "2"), None);
     }
 
     #[test]
     fn force_holds_for_one_move() {
-        let journal = Journal { forced: Some(Forced { order: ORDER, missing: String::new() }), ..Journal::default() };
-        let back = Order { goal: MigrationGoal::Source, ..ORDER };
+        let journal =
+            Journal { forced: Some(Forced { requested: REQUEST, missing: String::new() }), ..Journal::default() };
+        let back = CutoverRequest { goal: MigrationGoal::Source, ..REQUEST };
         assert_eq!(
-            [ORDER, back, Order { attempt: 1, ..back }].map(|order| journal.is_forced(order)),
+            [REQUEST, back, CutoverRequest { attempt: 1, ..back }].map(|requested| journal.is_forced(requested)),
             [true, false, true]
         );
     }
@@ -177,6 +184,6 @@ mod tests {
     fn the_first_format_stays_readable() {
         let text = r#"{"format":1,"lost":"why","attempt":{"failed":{"order":{"goal":"Here","attempt":0,"force":true},"error":"no"}}}"#;
         let journal: Journal = serde_json::from_str(text).unwrap();
-        assert_eq!((journal.find_error(ORDER, ""), journal.lost), (Some("no".into()), Some("why".into())));
+        assert_eq!((journal.find_error(REQUEST, ""), journal.lost), (Some("no".into()), Some("why".into())));
     }
 }

@@ -28,7 +28,7 @@ use crate::{
     postgres::source_server::SourceError,
     state::{
         agent::Agent,
-        source_stream::{Flow, StreamOrder},
+        source_stream::{Flow, StreamRequest},
     },
     volume::VolumeError,
 };
@@ -75,27 +75,27 @@ impl StreamError {
     }
 }
 
-/// Carries out the order of the last step, beside the control loop. Never ends.
+/// Carries out the request of the last step, beside the control loop. Never ends.
 pub async fn keep_streaming(agent: Arc<Agent>) {
     let shared = &agent.source_stream;
-    let mut orders = shared.order.subscribe();
+    let mut requests = shared.request.subscribe();
     loop {
-        let order = orders.borrow_and_update().clone();
+        let request = requests.borrow_and_update().clone();
         shared.flow.send_replace(Flow::NotBegun);
         agent.archive.feed.set_streamed(false);
         tokio::select! {
             biased;
-            Ok(()) = orders.changed() => {}
-            () = Box::pin(keep_trying(&agent, order)) => {}
+            Ok(()) = requests.changed() => {}
+            () = Box::pin(keep_trying(&agent, request)) => {}
         }
     }
 }
 
 /// Never ends.
-async fn keep_trying(agent: &Agent, order: Option<StreamOrder>) {
-    let Some(order) = order else { return std::future::pending().await };
+async fn keep_trying(agent: &Agent, request: Option<StreamRequest>) {
+    let Some(request) = request else { return std::future::pending().await };
     loop {
-        let Err(error) = session::stream(agent, &order).await;
+        let Err(error) = session::stream(agent, &request).await;
         agent.archive.feed.set_streamed(false);
         let why = describe_chain(&error);
         if agent.source_stream.flow.send_replace(Flow::Failed(why.clone())) != Flow::Failed(why.clone()) {
@@ -114,7 +114,7 @@ fn is_promotion_running(agent: &Agent) -> bool {
 pub(super) fn direct(agent: &Agent, followed: &Followed, has_looked: bool) {
     let (config, shared) = (agent.config(), &agent.source_stream);
     let wanted = config.stream_secret_dir().filter(|_| has_looked && !is_promotion_running(agent));
-    shared.give(wanted.map(|secret_dir| StreamOrder {
+    shared.give(wanted.map(|secret_dir| StreamRequest {
         secret_dir: secret_dir.to_owned(),
         system_id: followed.system_id.clone(),
         history: followed.history.clone(),

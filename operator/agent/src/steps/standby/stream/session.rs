@@ -22,7 +22,7 @@ use crate::{
     },
     state::{
         agent::Agent,
-        source_stream::{Flow, HeldWal, StreamOrder},
+        source_stream::{Flow, HeldWal, StreamRequest},
     },
     volume::inherited::read_text,
 };
@@ -41,17 +41,17 @@ const MAX_HELD_BYTES: usize = 8 << 20;
 /// The source's primary.
 struct Source<'a> {
     agent: &'a Agent,
-    order: &'a StreamOrder,
+    request: &'a StreamRequest,
     host: ConnectOptions,
 }
 
 /// Streams until something fails.
-pub(super) async fn stream(agent: &Agent, order: &StreamOrder) -> Result<Infallible, StreamError> {
+pub(super) async fn stream(agent: &Agent, request: &StreamRequest) -> Result<Infallible, StreamError> {
     let sample = await_replay_end(agent).await;
     // The name of a slot would be taken for one of the source's own instances.
-    let server = SourceServer::read(&order.secret_dir, &agent.layout, &format!("standby {}", agent.identity.pod))?;
+    let server = SourceServer::read(&request.secret_dir, &agent.layout, &format!("standby {}", agent.identity.pod))?;
     let (host, mut client) = server.find_primary().await?;
-    let source = Source { agent, order, host: ConnectOptions { silence_timeout: Some(SILENCE), ..host } };
+    let source = Source { agent, request, host: ConnectOptions { silence_timeout: Some(SILENCE), ..host } };
     source.check(&mut client).await?;
     tokio::select! {
         ended = Box::pin(source.receive(&sample)) => ended,
@@ -84,9 +84,9 @@ impl Source<'_> {
 
     /// A restored copy has the source's system identifier, and its timeline may have the same number and beginning. Its origin differs.
     async fn check(&self, client: &mut ReplicationClient) -> Result<(), StreamError> {
-        let (system, history) = (self.ask(client.identify_system()).await?, &self.order.history);
-        if system.system_id != self.order.system_id {
-            let own = self.order.system_id.clone();
+        let (system, history) = (self.ask(client.identify_system()).await?, &self.request.history);
+        if system.system_id != self.request.system_id {
+            let own = self.request.system_id.clone();
             return Err(SourceError::OtherDatabase { theirs: system.system_id, own }.into());
         }
         if system.timeline > history.timeline {
@@ -101,7 +101,7 @@ impl Source<'_> {
 
     /// Begins with WAL that is replayed already, so that the first bytes prove the history once more.
     async fn receive(&self, sample: &Sample) -> Result<Infallible, StreamError> {
-        let (held, history) = (&self.agent.source_stream.held, &self.order.history);
+        let (held, history) = (&self.agent.source_stream.held, &self.request.history);
         let (mut room, mut has_begun) = (held.subscribe(), false);
         for (timeline, range) in plan_stretches(history, sample.replayed, sample.segment_bytes) {
             let mut client = self.ask(ReplicationClient::connect(&self.host)).await?;
@@ -139,9 +139,9 @@ impl Source<'_> {
             if is_promotion_running(agent) {
                 return Err(StreamError::Promotion);
             }
-            release(agent, &self.order.history, confirmed).await?;
+            release(agent, &self.request.history, confirmed).await?;
             let (received, holds_wal) = match &*shared.held.borrow() {
-                Some(held) if held.history == self.order.history => (held.end(), !held.wal.is_empty()),
+                Some(held) if held.history == self.request.history => (held.end(), !held.wal.is_empty()),
                 _ => (Lsn::ZERO, false),
             };
             let replayed = agent.server.sample().map_or(Lsn::ZERO, |sample| sample.replayed);
@@ -170,8 +170,8 @@ impl Source<'_> {
     fn show(&self, is_level: bool) {
         let agent = self.agent;
         // A promotion takes the newest commits from both ways.
-        let has_demand = agent.config().standby.as_ref().is_some_and(|standby| standby.promote.is_some());
-        agent.archive.feed.set_streamed(is_level && !has_demand);
+        let has_promotion_target = agent.config().standby.as_ref().is_some_and(|standby| standby.promote.is_some());
+        agent.archive.feed.set_streamed(is_level && !has_promotion_target);
         agent.source_stream.flow.send_modify(|flow| match (is_level, &*flow) {
             (true, _) => *flow = Flow::Level,
             (false, Flow::Failed(_)) => {}

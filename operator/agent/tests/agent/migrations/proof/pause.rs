@@ -11,7 +11,7 @@ const GRANTS: &str =
     "SELECT unnest(coalesce(datacl, acldefault('d', datdba)))::text FROM pg_database WHERE datname = 'app' ORDER BY 1";
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_failed_step_the_source_is_open_and_only_a_new_order_closes_it_again() {
+async fn after_a_failed_step_the_source_is_open_and_only_a_new_request_closes_it_again() {
     let mut it = Migration::begin(Login::Superuser, USERS).await;
     it.own.app.execute(HOLD).await.unwrap();
     let report = it.assert_stays("spec.migration.attempt").await;
@@ -41,11 +41,11 @@ async fn interrupt(it: &mut Migration) {
         it.source.app.execute("ALTER ROLE mover NOLOGIN").await.unwrap();
         it.own.app.execute(&format!("SELECT pg_terminate_backend(pid) {HELD}")).await.unwrap();
     };
-    let order = wait_while("the move is not interrupted", async || {
+    let request = wait_while("the move is not interrupted", async || {
         let outcome = migrate(&it.own.instance.agent, it.request.clone()).await;
         !outcome.is_err_and(|error| error.to_string().contains("was interrupted"))
     });
-    tokio::join!(cut, order);
+    tokio::join!(cut, request);
     assert_eq!(it.there("ALTER ROLE mover LOGIN; SELECT has_database_privilege('web', 'app', 'CONNECT')").await, "f");
     assert_eq!(it.own.limit().await, "0");
 }

@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::fs::PermissionsExt, path::PathBuf, process::Command};
 
-use pgherd_core::agent_api::Demand;
+use pgherd_core::agent_api::PromotionTarget;
 use pgherd_test_kit::{
     free_port,
     postgres::{major_version, program, run, workspace},
@@ -10,7 +10,7 @@ use pgherd_test_kit::{
 };
 use tempfile::TempDir;
 
-use super::{POSITION, SETUP, Site, demand_stop_of, wait_level};
+use super::{POSITION, SETUP, Site, target_stop_of, wait_level};
 use crate::support::{Instance, write_certificates};
 
 pub(super) const ADMITS_MOVER: &str = "hostssl replication mover all scram-sha-256";
@@ -82,9 +82,9 @@ impl Debian {
         run(self.tool("pg_ctlcluster").args(words.split(' ')));
     }
 
-    pub(super) fn stop(&self) -> Demand {
+    pub(super) fn stop(&self) -> PromotionTarget {
         self.control("stop");
-        demand_stop_of(&self.data())
+        target_stop_of(&self.data())
     }
 
     fn write_hba(&self, line: &str) {

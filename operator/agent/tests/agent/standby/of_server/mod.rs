@@ -13,7 +13,7 @@ mod readiness;
 use std::{fs, path::Path};
 
 use pgherd_core::{
-    agent_api::{Demand, Phase, SourceServerConfig, StandbyConfig, TroubleKind},
+    agent_api::{Phase, PromotionTarget, SourceServerConfig, StandbyConfig, TroubleKind},
     cluster::register::Register,
     postgres::lsn::Lsn,
 };
@@ -52,8 +52,8 @@ fn read_control_data(data: &Path) -> String {
     String::from_utf8(run(program("pg_controldata").arg(data)).stdout).unwrap()
 }
 
-fn demand_stop_of(data: &Path) -> Demand {
-    Demand::Shutdown(read_control_data(data).parse().unwrap())
+fn target_stop_of(data: &Path) -> PromotionTarget {
+    PromotionTarget::Shutdown(read_control_data(data).parse().unwrap())
 }
 
 /// Waits until the instance streams without any trouble, and has replayed up to this position.

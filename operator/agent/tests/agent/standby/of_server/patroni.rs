@@ -14,7 +14,7 @@ use pgherd_test_kit::{
 };
 use serde_json::json;
 
-use super::{COUNT, INSERT, POSITION, SETUP, Site, debian::ADMITS_MOVER, demand_stop_of, kill, wait_level};
+use super::{COUNT, INSERT, POSITION, SETUP, Site, debian::ADMITS_MOVER, kill, target_stop_of, wait_level};
 use crate::support::write_certificates;
 
 struct Daemon(Child);
@@ -138,7 +138,7 @@ async fn the_standby_follows_a_failover_of_patroni_and_takes_over() {
     second.patronictl(&["pause", "--wait"]);
     second.sql(INSERT).unwrap();
     run(program("pg_ctl").args(["stop", "-m", "fast", "-D"]).arg(&second.data));
-    assert_eq!(site.take_over(&[&one, &two], demand_stop_of(&second.data)).await.psql("postgres", COUNT).await, "30");
+    assert_eq!(site.take_over(&[&one, &two], target_stop_of(&second.data)).await.psql("postgres", COUNT).await, "30");
     assert_eq!((second.sql("SELECT"), third.sql("SELECT pg_is_in_recovery()")), (None, Some("t".to_owned())));
     two.terminate().await;
     one.terminate().await;

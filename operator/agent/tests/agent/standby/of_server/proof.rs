@@ -3,7 +3,7 @@
 use std::{fs, process::Command};
 
 use pgherd_core::{
-    agent_api::{Demand, FollowerStage, InstanceStatus, Phase, TroubleKind, Verdict},
+    agent_api::{FollowerStage, InstanceStatus, Phase, PromotionTarget, TroubleKind, Verdict},
     cluster::{register::Register, standby::choice::register_given_up},
     postgres::{shutdown::Shutdown, timeline::TimelineId},
 };
@@ -59,10 +59,10 @@ async fn control_data_that_does_not_name_the_last_record_is_refused_until_it_is_
     old.wait_level(&one).await;
     assert!(read_control_data(&old.data()).parse::<Shutdown>().is_err());
 
-    let Demand::Shutdown(first) = old.stop() else { unreachable!() };
-    site.demand(&[&one], Demand::Shutdown(Shutdown { system_id: "7".to_owned(), ..first.clone() }));
+    let PromotionTarget::Shutdown(first) = old.stop() else { unreachable!() };
+    site.target(&[&one], PromotionTarget::Shutdown(Shutdown { system_id: "7".to_owned(), ..first.clone() }));
     wait_refusal(&one, "another database").await;
-    site.demand(&[&one], Demand::Shutdown(Shutdown { timeline: TimelineId(2), ..first.clone() }));
+    site.target(&[&one], PromotionTarget::Shutdown(Shutdown { timeline: TimelineId(2), ..first.clone() }));
     wait_verdict(&one, |verdict| matches!(verdict, Verdict::Pending(why) if why.contains("timeline 2"))).await;
 
     // The source runs again while the standby can't see it.
@@ -71,14 +71,14 @@ async fn control_data_that_does_not_name_the_last_record_is_refused_until_it_is_
     old.control("start");
     old.sql(INSERT);
     let one = site.start(0);
-    site.demand(&[&one], old.stop());
+    site.target(&[&one], old.stop());
     wait_verdict(&one, |verdict| matches!(verdict, Verdict::Pending(why) if why.contains("Start the source"))).await;
 
     site.set_ports(&[old.port]);
     old.control("start");
     old.wait_level(&one).await;
     let last = old.stop();
-    site.demand(&[&one], Demand::Shutdown(first));
+    site.target(&[&one], PromotionTarget::Shutdown(first));
     wait_refusal(&one, "has written more WAL").await;
     assert_eq!(site.take_over(&[&one], last).await.psql("postgres", COUNT).await, "10");
     one.terminate().await;
@@ -94,7 +94,7 @@ async fn a_replica_that_is_promoted_after_the_choice_stops_the_promotion() {
     site.set_ports(&[replica.port, old.port]);
     let one = site.start(0);
     old.wait_level(&one).await;
-    site.demand(&[&one], old.stop());
+    site.target(&[&one], old.stop());
     wait_verdict(&one, |verdict| *verdict == Verdict::Met).await;
     let held = one.agent.acting.lock().await;
     site.choose(&[&one]).await;
@@ -121,7 +121,7 @@ async fn a_promotion_goes_on_after_its_agent_was_killed_at_each_step() {
     let mut one = site.start(0);
     old.sql(INSERT);
     old.wait_level(&one).await;
-    site.demand(&[&one], old.stop());
+    site.target(&[&one], old.stop());
     // Without this file, the promotion waits before its last step.
     let kept = one.agent.layout.pgdata.join("pgherd.source-settings.json");
     let steps: [fn(&InstanceStatus) -> bool; 3] =
@@ -159,7 +159,7 @@ async fn data_that_the_source_has_lost_is_kept_and_can_be_promoted_by_force() {
     replica.churn(8);
     wait_trouble(&one, TroubleKind::CopyNeeded, "lacks some of it").await;
     let reached = follower(&one.agent.board.status()).reached.unwrap().time;
-    assert_eq!(site.take_over(&[&one], Demand::Reached(reached)).await.psql("postgres", COUNT).await, "10");
+    assert_eq!(site.take_over(&[&one], PromotionTarget::Reached(reached)).await.psql("postgres", COUNT).await, "10");
     one.terminate().await;
 }
 

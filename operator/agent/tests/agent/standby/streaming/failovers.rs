@@ -9,7 +9,7 @@ use nix::{
 use pgherd_core::agent_api::{Phase, RecoveryTarget};
 use pgherd_test_kit::{proxy::Proxy, wait_until};
 
-use super::{INSERT, Regions, assert_first_copy, demand_reached, wait_streamed};
+use super::{INSERT, Regions, assert_first_copy, target_reached, wait_streamed};
 use crate::{
     last_wal::{refuse_later_wal, write_until_stopped},
     standby::site::{count, count_former, follower, kill},
@@ -92,7 +92,7 @@ async fn a_forced_promotion_takes_the_wal_that_was_held_back() {
     write_past_replica(&source[1]).await;
     assert_eq!(count(&one).await, 0);
     kill(source.pop().unwrap()).await;
-    regions.north.take_over(&[&one], demand_reached(&one)).await;
+    regions.north.take_over(&[&one], target_reached(&one)).await;
     assert_eq!(count(&one).await, 10);
     one.terminate().await;
     source.pop().unwrap().terminate().await;

@@ -6,12 +6,12 @@ mod link;
 use std::fs;
 
 use jiff::Timestamp;
-use pgherd_core::agent_api::{Demand, InstanceStatus, ReplicaLogin};
+use pgherd_core::agent_api::{InstanceStatus, PromotionTarget, ReplicaLogin};
 use pgherd_test_kit::wait_until;
 
 use self::link::Link;
 use super::{
-    moves::{order_demotion, wait_token},
+    moves::{request_demotion, wait_token},
     site::{Site, catch_up, count, count_former, follower, insert, kill},
 };
 use crate::support::{
@@ -78,8 +78,8 @@ fn assert_first_copy(instance: &Instance) {
     assert_eq!((has_aside(instance), count_former(instance), follower(&status).kept_commits), (false, 0, None));
 }
 
-fn demand_reached(instance: &Instance) -> Demand {
-    Demand::Reached(follower(&instance.agent.board.status()).reached.unwrap().time)
+fn target_reached(instance: &Instance) -> PromotionTarget {
+    PromotionTarget::Reached(follower(&instance.agent.board.status()).reached.unwrap().time)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -153,7 +153,7 @@ async fn a_promotion_after_the_loss_of_the_whole_source_has_commits_that_were_ne
     for instance in source.into_iter().chain([primary]) {
         kill(instance).await;
     }
-    regions.north.take_over(&[&one], demand_reached(&one)).await;
+    regions.north.take_over(&[&one], target_reached(&one)).await;
     assert!(count(&one).await >= seen);
     let last = "SELECT (extract(epoch FROM max(written)) * 1000)::int8 FROM public.rows";
     let last: i64 = session(&one, "app").await.query(last, &[]).await.unwrap()[0].get(0);
@@ -170,7 +170,7 @@ async fn a_regional_switchover_keeps_its_proof_and_a_promoted_copy_is_not_follow
     west.cluster.config.outside_replica.clone_from(&regions.south.cluster.config.outside_replica);
     let copy = west.start(0);
     catch_up(&copy, &primary).await;
-    west.take_over(&[&copy], demand_reached(&copy)).await;
+    west.take_over(&[&copy], target_reached(&copy)).await;
     wait_write(&copy, "INSERT INTO public.rows VALUES (1)").await;
     regions.link.lead_to(&copy);
     wait_blocker(&one, "timeline 2, which the archive does not have").await;
@@ -179,9 +179,9 @@ async fn a_regional_switchover_keeps_its_proof_and_a_promoted_copy_is_not_follow
     regions.link.lead_to(&primary);
     wait_streamed(&one, &primary).await;
     wait_write(&primary, INSERT).await;
-    order_demotion(&regions.south, &primary).await;
+    request_demotion(&regions.south, &primary).await;
     let token = wait_token(&regions.south).await;
-    regions.north.take_over(&[&one], Demand::DemotionToken(token)).await;
+    regions.north.take_over(&[&one], PromotionTarget::DemotionToken(token)).await;
     assert_eq!(count(&one).await, 10);
     insert(&one, 1).await;
     one.terminate().await;

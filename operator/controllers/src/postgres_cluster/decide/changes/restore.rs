@@ -29,7 +29,7 @@ use crate::postgres_cluster::{
 /// The mark of a register that is made while a restore stands in the spec: that one is not carried out.
 #[must_use]
 pub fn ignored(cluster: &ValidatedCluster) -> Option<RestoreMark> {
-    cluster.restore.as_ref().map(|request| RestoreMark { id: request.id.clone(), order: None, rollback: None })
+    cluster.restore.as_ref().map(|request| RestoreMark { id: request.id.clone(), checked: None, rollback: None })
 }
 
 /// The ids that must not begin a restore, from the register, the volumes and the status.
@@ -86,7 +86,7 @@ pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> 
 pub(super) fn name_backup(input: &PlanInput<'_>) -> Option<String> {
     let published = input.cluster.status.restore.as_ref()?;
     let mark = input.view.register.restore.as_ref().filter(|mark| mark.id == published.id)?;
-    let term = mark.order.as_ref()?.term?;
+    let term = mark.checked.as_ref()?.term?;
     let due = published.phase == RestorePhase::Completed && published.backup.is_none() && input.cluster.store.is_some();
     due.then(|| format!("{}-restored-{term}", input.cluster.name))
 }
@@ -154,7 +154,7 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
             .map(|it| it.failures.saturating_add(it.interruptions))
             .filter(|count| *count > 0),
         last_error: failed_attempts.and_then(|it| it.last_failure.clone()),
-        backup_id: mark.and_then(|mark| mark.order.as_ref()).map(|order| order.backup_id.clone()),
+        backup_id: mark.and_then(|mark| mark.checked.as_ref()).map(|checked| checked.backup_id.clone()),
         pod: pod.map(|holder| holder.pod.clone()),
         ..RestoreStatus::default()
     })
@@ -164,7 +164,7 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
 /// complete, and its backup has been made.
 fn describe_cancelled_too_late(input: &PlanInput<'_>, wanted: Option<&str>) -> Option<RestoreStatus> {
     let register = input.view.register;
-    let mark = register.restore.as_ref().filter(|mark| Some(mark.id.as_str()) != wanted && mark.order.is_some())?;
+    let mark = register.restore.as_ref().filter(|mark| Some(mark.id.as_str()) != wanted && mark.checked.is_some())?;
     let is_reported = find_ended(input.cluster, &mark.id).is_some() && name_backup(input).is_none();
     if is_restoring(register) || is_reported {
         return None;
@@ -203,7 +203,7 @@ fn describe_ended(input: &PlanInput<'_>, wanted: &str) -> Option<RestoreStatus> 
     let Some(mark) = input.view.register.restore.as_ref().filter(|mark| mark.id == wanted) else {
         return published.cloned().or_else(|| describe_repeated(input, wanted));
     };
-    let (phase, message) = match (&mark.order, mark.rollback.as_deref()) {
+    let (phase, message) = match (&mark.checked, mark.rollback.as_deref()) {
         (Some(_), _) => (RestorePhase::Completed, None),
         (None, Some(Rollback::Taken { why, .. })) => (RestorePhase::Failed, Some(explain_rollback(why))),
         // The register can lack the record of a rollback.
@@ -218,7 +218,7 @@ fn describe_ended(input: &PlanInput<'_>, wanted: &str) -> Option<RestoreStatus> 
         id: mark.id.clone(),
         phase,
         message,
-        backup_id: mark.order.as_ref().map(|order| order.backup_id.clone()),
+        backup_id: mark.checked.as_ref().map(|checked| checked.backup_id.clone()),
         ..RestoreStatus::default()
     })
 }

@@ -3,7 +3,7 @@
 use pgherd_core::{
     agent_api::{Phase, RecoveryTarget, RestoreAnswer, RestoreQuestion},
     cluster::{
-        register::{RestoreOrder, Term},
+        register::{CheckedRestore, Term},
         rollback::register_set_back,
     },
     postgres::timeline::TimelineId,
@@ -60,7 +60,7 @@ fn plan(seen: &Observed, memory: &mut Memory) -> Plan {
 
 /// The register of term 2, in which shop-0 restores.
 fn restoring() -> Register {
-    let order = RestoreOrder {
+    let checked = CheckedRestore {
         backup_id: "b".into(),
         target: RecoveryTarget::Latest,
         timeline: TimelineId(1),
@@ -71,7 +71,7 @@ fn restoring() -> Register {
     if let Some(holder) = register.holder.as_mut() {
         holder.member = None;
     }
-    Register { restore: Some(RestoreMark { id: "one".into(), order: Some(order), rollback: None }), ..register }
+    Register { restore: Some(RestoreMark { id: "one".into(), checked: Some(checked), rollback: None }), ..register }
 }
 
 fn phase(plan: &Plan) -> Option<&str> {
@@ -125,7 +125,7 @@ fn once_it_can_be_done_the_holder_is_asked_to_stop_and_its_label_goes_with_its_r
     assert_eq!(phase(&begin), Some("Restoring"));
     assert!(begin.roles.iter().any(|change| change.pod == "shop-0" && change.role.is_none()));
     let Action::Change { register, .. } = begin.action else { panic!("{:?}", begin.action) };
-    assert_eq!(register.restore_of_term().and_then(|order| order.term), Some(Term(2)));
+    assert_eq!(register.restore_of_term().and_then(|checked| checked.term), Some(Term(2)));
 }
 
 #[test]
@@ -208,7 +208,7 @@ fn what_stands_in_the_spec_of_a_new_cluster_is_ignored() {
     let fresh = observed(at(1), &Register::default(), "1", vec![pod(0, None, Some(empty_agent(0)))]);
     let first = plan(&fresh, &mut Memory::default());
     let Action::Change { register, kind: ChangeKind::Bootstrap } = first.action else { panic!("{:?}", first.action) };
-    assert_eq!(register.restore, Some(RestoreMark { id: "one".into(), order: None, rollback: None }));
+    assert_eq!(register.restore, Some(RestoreMark { id: "one".into(), checked: None, rollback: None }));
     let settled = settled(at(1), "1", 1);
     let register = Register { restore: register.restore, ..held_by_0(voters(&[1, 2], 1)) };
     let seen = observed(at(1), &register, "1", settled.pods);

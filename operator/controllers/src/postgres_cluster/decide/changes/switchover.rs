@@ -83,7 +83,7 @@ pub enum SwitchoverStep {
 }
 
 /// What is wanted, before anybody asked whether it can be done.
-struct Wish {
+struct WantedSwitchover {
     cause: SwitchoverCause,
     target: Option<String>,
     request: Option<Request>,
@@ -104,18 +104,18 @@ pub(super) fn plan_switchover(input: &PlanInput<'_>, memory: &mut ChangesMemory,
     }
     let idle = plan.action == Action::Nothing && plan.stalled.is_none();
     plan.changes.place = place::plan_place(input, &barred(input), &mut memory.place, plan);
-    let wish = if busy { None } else { find_wish(input, &plan.changes) };
-    let is_return = wish.as_ref().is_some_and(|wish| matches!(wish.cause, SwitchoverCause::Preference { .. }));
-    plan.changes.protect_primary = protects(input, memory, wish.as_ref());
-    let has_wish = wish.is_some();
-    match wish {
-        Some(wish) if idle => plan_wish(input, wish, memory, plan),
+    let wanted = if busy { None } else { find_wanted(input, &plan.changes) };
+    let is_return = wanted.as_ref().is_some_and(|wanted| matches!(wanted.cause, SwitchoverCause::Preference { .. }));
+    plan.changes.protect_primary = protects(input, memory, wanted.as_ref());
+    let is_wanted = wanted.is_some();
+    match wanted {
+        Some(wanted) if idle => plan_wanted(input, wanted, memory, plan),
         Some(_) => {}
         None => (memory.waiting, memory.warming) = (None, None),
     }
     // A drain or a scale-down moves the role anyway, so it comes first.
     if let (Some(PrimaryUpdate::InPlace { loss }), Some(holder), false) =
-        (&plan.changes.updates_primary, input.observed.holder_pod(), has_wish)
+        (&plan.changes.updates_primary, input.observed.holder_pod(), is_wanted)
     {
         plan.action = restart::begin(input, holder, loss, &mut memory.restart);
     }
@@ -171,14 +171,14 @@ fn find_new_rows(input: &PlanInput<'_>, memory: &ChangesMemory) -> Option<String
 }
 
 /// What calls for another primary: first what somebody asked for.
-fn find_wish(input: &PlanInput<'_>, changes: &PlannedChanges) -> Option<Wish> {
+fn find_wanted(input: &PlanInput<'_>, changes: &PlannedChanges) -> Option<WantedSwitchover> {
     let holder = input.view.register.holder.as_ref()?;
     if let Some(value) = &input.cluster.requests.switchover {
         let target = (!value.eq_ignore_ascii_case(ANY)).then(|| value.clone());
         let request = Some(Request { key: keys::SWITCHOVER, value: value.clone() });
-        return Some(Wish { cause: SwitchoverCause::Requested, target, request });
+        return Some(WantedSwitchover { cause: SwitchoverCause::Requested, target, request });
     }
-    let by_itself = |cause| Some(Wish { cause, target: None, request: None });
+    let by_itself = |cause| Some(WantedSwitchover { cause, target: None, request: None });
     let instances = input.cluster.instances;
     if names::ordinal(&input.cluster.name, &holder.pod).is_some_and(|ordinal| ordinal >= instances) {
         return by_itself(SwitchoverCause::ScaleDown { instances });
@@ -202,7 +202,11 @@ fn find_wish(input: &PlanInput<'_>, changes: &PlannedChanges) -> Option<Wish> {
         None => {}
     }
     let target = changes.place.as_ref()?.find_target()?.clone();
-    Some(Wish { cause: SwitchoverCause::Preference { node: target.node }, target: Some(target.pod), request: None })
+    Some(WantedSwitchover {
+        cause: SwitchoverCause::Preference { node: target.node },
+        target: Some(target.pod),
+        request: None,
+    })
 }
 
 /// Pods that must not become primary, each with the reason.
@@ -224,24 +228,24 @@ pub(super) fn barred(input: &PlanInput<'_>) -> BTreeMap<String, String> {
     pods.collect()
 }
 
-fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan: &mut Plan) {
-    let waited_ms = memory.waited_ms(&format!("{} {:?}", wish.cause, wish.target), input.now);
-    if wish.request.is_some() && waited_ms < RECORD_TIMEOUT_MS && place::is_request_unrecorded(input) {
+fn plan_wanted(input: &PlanInput<'_>, wanted: WantedSwitchover, memory: &mut ChangesMemory, plan: &mut Plan) {
+    let waited_ms = memory.waited_ms(&format!("{} {:?}", wanted.cause, wanted.target), input.now);
+    if wanted.request.is_some() && waited_ms < RECORD_TIMEOUT_MS && place::is_request_unrecorded(input) {
         return;
     }
     // The time for warming must not be the reason why a request is refused.
-    let time_limit_ms = TIMEOUT_MS + if memory.warming.is_some() { wish.cause.warming_timeout_ms() } else { 0 };
+    let time_limit_ms = TIMEOUT_MS + if memory.warming.is_some() { wanted.cause.warming_timeout_ms() } else { 0 };
     let verdict = decide_switchover(&SwitchoverInput {
         view: input.view,
         mode: find_mode(input.cluster),
-        target: wish.target.as_deref(),
+        target: wanted.target.as_deref(),
         barred: &barred(input),
         preferred: plan.changes.place.as_ref().map(|place| place.preferred.as_slice()).unwrap_or_default(),
         waited_ms,
-        time_limit_ms: wish.request.is_some().then_some(time_limit_ms),
-        data_rule: wish.cause.data_rule(),
+        time_limit_ms: wanted.request.is_some().then_some(time_limit_ms),
+        data_rule: wanted.cause.data_rule(),
     });
-    let reason = wish.cause.to_string();
+    let reason = wanted.cause.to_string();
     let status = |phase: SwitchoverPhase, target: Option<String>, message: Option<String>| SwitchoverStatus {
         phase,
         reason: reason.clone(),
@@ -249,20 +253,20 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
         message,
         at: None,
     };
-    match (verdict, wish.request) {
+    match (verdict, wanted.request) {
         (SwitchoverVerdict::Begin { target, .. }, request) => {
-            if let Some(warming) = await_warming(input, &wish.cause, &target, memory) {
+            if let Some(warming) = await_warming(input, &wanted.cause, &target, memory) {
                 if warming == Warming::Idle {
                     plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Warm { pod: target }));
                 } else {
-                    let limit = wish.cause.warming_timeout_ms() / 1_000;
+                    let limit = wanted.cause.warming_timeout_ms() / 1_000;
                     let why = format!("waiting up to {limit} s until the cache of {target} is warm");
                     plan.changes.switchover = Some(status(SwitchoverPhase::Waiting, Some(target), Some(why)));
                 }
                 return;
             }
             let Some(register) = register_handed_over(input.view.register, Some(&target), &reason) else { return };
-            memory.lossless_term = (wish.cause.data_rule() == DataRule::Keep).then_some(register.term);
+            memory.lossless_term = (wanted.cause.data_rule() == DataRule::Keep).then_some(register.term);
             let warning = warn_of_lost_slots(input, &target);
             let status = status(SwitchoverPhase::Running, Some(target), warning);
             plan.action = Action::Planned(PlannedAction::HandOver(SwitchoverStep::Begin {
@@ -272,12 +276,12 @@ fn plan_wish(input: &PlanInput<'_>, wish: Wish, memory: &mut ChangesMemory, plan
             }));
         }
         (SwitchoverVerdict::Refuse { why }, Some(request)) => {
-            plan.changes.switchover = Some(status(SwitchoverPhase::Refused, wish.target, Some(why.clone())));
+            plan.changes.switchover = Some(status(SwitchoverPhase::Refused, wanted.target, Some(why.clone())));
             plan.changes.answers.push(Answer { request, refused: Some(why) });
         }
         // What became necessary by itself stays so.
         (SwitchoverVerdict::Refuse { why } | SwitchoverVerdict::Wait { why }, _) => {
-            plan.changes.switchover = Some(status(SwitchoverPhase::Waiting, wish.target, Some(why)));
+            plan.changes.switchover = Some(status(SwitchoverPhase::Waiting, wanted.target, Some(why)));
         }
     }
 }
@@ -307,8 +311,8 @@ fn warn_of_lost_slots(input: &PlanInput<'_>, target: &str) -> Option<String> {
 
 /// Whether the primary's pod is kept from being evicted: only where a drain is noticed and somebody could take over. A
 /// drain that waits in vain is let through in the end.
-fn protects(input: &PlanInput<'_>, memory: &mut ChangesMemory, wish: Option<&Wish>) -> bool {
-    let drains = wish.is_some_and(|wish| matches!(wish.cause, SwitchoverCause::Drain { .. }));
+fn protects(input: &PlanInput<'_>, memory: &mut ChangesMemory, wanted: Option<&WantedSwitchover>) -> bool {
+    let drains = wanted.is_some_and(|wanted| matches!(wanted.cause, SwitchoverCause::Drain { .. }));
     let now_ms = input.now.monotonic_ms;
     let since = if drains { Some(memory.drain_since_ms.unwrap_or(now_ms)) } else { None };
     memory.drain_since_ms = since;

@@ -26,7 +26,7 @@ use super::{
 };
 use crate::postgres_cluster::{
     decide::{Stall, voters::decide_voters_anywhere},
-    effective::LossOrder,
+    effective::LossConsent,
     observe::ObservedPod,
     validate::PendingUpgrade,
 };
@@ -78,8 +78,8 @@ fn lacks_rollback_replica(input: &PlanInput<'_>) -> bool {
 }
 
 fn build_question(input: &PlanInput<'_>, pending: &PendingUpgrade) -> UpgradeQuestion {
-    let order = LossOrder { cluster: input.cluster, version: pending.version };
-    UpgradeQuestion { version: pending.version, accepted_losses: order.find_accepted().map(str::to_owned) }
+    let consent = LossConsent { cluster: input.cluster, version: pending.version };
+    UpgradeQuestion { version: pending.version, accepted_losses: consent.find_accepted().map(str::to_owned) }
 }
 
 /// What the primary said. It does not stop for an upgrade whose container has ended since.

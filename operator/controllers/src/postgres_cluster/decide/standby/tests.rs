@@ -34,10 +34,10 @@ fn own(cluster: &ValidatedCluster, mut seen: Observed) -> Observed {
     seen
 }
 
-/// A follower at this position that has given this answer to the cluster's demand.
+/// A follower at this position that has given this answer to the cluster's promotion target.
 fn answering(cluster: &ValidatedCluster, ordinal: u32, lsn: u64, verdict: Verdict) -> ObservedPod {
     let mut status = follower(ordinal, lsn);
-    status.follower.as_mut().unwrap().answer = cluster.standby.clone().unwrap().promote.map(|demand| (demand, verdict));
+    status.follower.as_mut().unwrap().answer = cluster.standby.clone().unwrap().promote.map(|target| (target, verdict));
     pod(ordinal, Some("replica"), Some(status))
 }
 
@@ -103,7 +103,7 @@ fn a_silent_follower_is_waited_for_before_another_is_promoted() {
 }
 
 #[test]
-fn a_demand_that_is_not_met_promotes_nobody_and_says_why() {
+fn a_promotion_target_that_is_not_met_promotes_nobody_and_says_why() {
     let cluster = validated(&standby(PROMOTE));
     let reconcile = |verdict| {
         let seen = observed(at(1), &Register::default(), "v", vec![answering(&cluster, 0, 5, verdict)]);
@@ -131,7 +131,7 @@ fn a_holder_that_is_lost_before_it_has_data_is_given_up() {
 }
 
 #[test]
-fn the_volumes_that_this_demand_has_promoted_serve_again() {
+fn the_volumes_that_this_promotion_target_has_promoted_serve_again() {
     let promoted = Some(FollowerStatus { stage: FollowerStage::Promoted, ..FollowerStatus::default() });
     let pods = [0, 1]
         .map(|ordinal| pod(ordinal, None, Some(InstanceStatus { follower: promoted.clone(), ..replica(ordinal) })));

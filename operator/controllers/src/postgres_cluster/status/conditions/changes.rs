@@ -10,7 +10,7 @@ use pgherd_crds::{
 };
 
 use super::{Draft, StatusInput};
-use crate::{condition::Status, postgres_cluster::effective::LossOrder};
+use crate::{condition::Status, postgres_cluster::effective::LossConsent};
 
 /// Only there while a change that the spec asks for was refused, has failed, or waits for another one.
 pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
@@ -28,7 +28,7 @@ pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
         migration.filter(|it| it.failing).map(|it| (Reason::MigrationFailing, &it.message)),
     ];
     let ended = ended.into_iter().flatten().map(|(reason, why)| (reason, why.clone().unwrap_or_default()));
-    let rollback = cluster.refused_rollback.map(|version| LossOrder { cluster, version }.explain_rollback());
+    let rollback = cluster.refused_rollback.map(|version| LossConsent { cluster, version }.explain_rollback());
     let ended = rollback.map(|why| (Reason::RollbackRefused, why)).into_iter().chain(ended);
     let turn = &plan.changes.turn;
     let waiting = turn.waiting.iter().filter_map(|change| Some((name_waiting(*change), turn.why_waiting(*change)?)));

@@ -11,10 +11,10 @@ pub(super) fn find_refusal(input: &StatusInput<'_>) -> Option<Why> {
     let ValidatedCluster { name, namespace, uid, empty_start, .. } = input.cluster;
     let EmptyStart::Guarded(guarded) = empty_start else { return None };
     let refusal = find_reported(input)?;
-    let order = format!("kubectl annotate pgc {name} -n {namespace} --overwrite {}={uid}", keys::START_EMPTY);
+    let command = format!("kubectl annotate pgc {name} -n {namespace} --overwrite {}={uid}", keys::START_EMPTY);
     Some(match refusal {
         EmptyStartRefusal::StoreFails(_) => {
-            let message = format!("{refusal}. pgherd keeps asking. To start empty without an answer, run:\n{order}");
+            let message = format!("{refusal}. pgherd keeps asking. To start empty without an answer, run:\n{command}");
             why(Reason::WaitingForStore, message)
         }
         EmptyStartRefusal::BackupsFound(found) => {
@@ -22,7 +22,7 @@ pub(super) fn find_refusal(input: &StatusInput<'_>) -> Option<Why> {
             let message = format!(
                 "{found}, so the cluster does not start empty. To restore them, run:\n\
                  kubectl patch pgc {name} -n {namespace} --type=merge -p '{patch}'\n\
-                 To start empty this one time, run:\n{order}\n\
+                 To start empty this one time, run:\n{command}\n\
                  For a throwaway cluster that always starts empty, set spec.backup.restoreOnCreate to Never"
             );
             why(Reason::BackupsFound, message)

@@ -56,11 +56,11 @@ pub(super) fn build_replacements(input: &StatusInput<'_>, members: &[MemberStatu
 
 /// `kubectl wait` must not take a standby with `promote` for promoted.
 pub(super) fn find_unready(input: &StatusInput<'_>, members: &[MemberStatus]) -> Option<Why> {
-    let has_demand = input.cluster.standby.as_ref().is_some_and(|standby| standby.promote.is_some());
+    let has_promotion_target = input.cluster.standby.as_ref().is_some_and(|standby| standby.promote.is_some());
     let note = input.note().unwrap_or_default();
     match input.standby_phase() {
         Some(StandbyPhase::Promoting) => Some(why(Reason::Promoting, note)),
-        _ if has_demand => Some(why(Reason::PromotionPending, note)),
+        _ if has_promotion_target => Some(why(Reason::PromotionPending, note)),
         _ => find_not_serving(input, members),
     }
 }

@@ -30,20 +30,20 @@ fn found() -> StatusSetup {
     refusing(EmptyStartRefusal::BackupsFound(found), Phase::Failed)
 }
 
-fn is_guarded(spec: &str, order: &str) -> bool {
+fn is_guarded(spec: &str, command: &str) -> bool {
     let mut object = cluster(spec);
-    object.annotations_mut().insert(keys::START_EMPTY.to_owned(), order.to_owned());
+    object.annotations_mut().insert(keys::START_EMPTY.to_owned(), command.to_owned());
     build_instance_config(&validate_cluster(&object, &References::default(), &images()).unwrap(), 3).guards_empty_start
 }
 
 #[test]
-fn the_printed_order_opens_only_this_object() {
+fn the_printed_command_opens_only_this_object() {
     let status = found().next();
     assert_eq!([value(&status, "Stalled").1, value(&status, "Ready").1], ["BackupsFound"; 2]);
     assert_eq!(value(&status, "BackupHealthy").0, "Unknown", "it must not say that there is no backup");
     let message = &condition(&status, "Stalled").message;
-    let order = message.lines().find_map(|line| line.split_once("start-empty=")).unwrap().1;
-    for (answer, expected) in [(order, false), ("99999999-2222-3333-4444-555555555555", true), ("true", true)] {
+    let command = message.lines().find_map(|line| line.split_once("start-empty=")).unwrap().1;
+    for (answer, expected) in [(command, false), ("99999999-2222-3333-4444-555555555555", true), ("true", true)] {
         assert_eq!(is_guarded(&with_store("", ""), answer), expected, "{answer}");
     }
 }
@@ -89,7 +89,7 @@ fn a_migration_that_stays_in_the_manifest_does_not_turn_the_guard_off_and_the_pr
 }
 
 #[test]
-fn a_throwaway_cluster_needs_no_order() {
+fn a_throwaway_cluster_needs_no_request() {
     for spec in
         [with_store("restoreOnCreate: Never", ""), with_store("restoreOnCreate: IfFound", ""), MINIMAL.to_owned()]
     {

@@ -2,7 +2,7 @@
 
 use pgherd_core::agent_api::paths;
 use pgherd_crds::names::keys;
-use pgherd_loader::order::{READERS_PREFIX, Report, Request};
+use pgherd_loader::protocol::{READERS_PREFIX, Report, Request};
 use serde_json::json;
 
 use super::describe_bad_answer;

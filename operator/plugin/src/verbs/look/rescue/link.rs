@@ -9,7 +9,7 @@ use pgherd_core::postgres::{
     quote::render_conninfo,
     session_settings::{HIDDEN, render_statements},
 };
-use pgherd_loader::order::CopyLogin;
+use pgherd_loader::protocol::CopyLogin;
 use postgres_protocol::password::scram_sha_256;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},

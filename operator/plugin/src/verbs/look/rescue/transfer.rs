@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use pgherd_loader::order::CopyLogin;
+use pgherd_loader::protocol::CopyLogin;
 
 use super::{
     Progress, Rescue,

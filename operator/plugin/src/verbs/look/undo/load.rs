@@ -4,7 +4,7 @@
 use std::{process::Stdio, time::Instant};
 
 use jiff::Timestamp;
-use pgherd_loader::order::{NAME_PREFIX, Order, Report, Request, State, Wish};
+use pgherd_loader::protocol::{NAME_PREFIX, Report, Request, StartRequest, State, WantedDatabase};
 
 use super::preflight::LoadPreflight;
 use crate::{
@@ -23,31 +23,31 @@ const WAIT_MS: (u128, u128) = (2_000, 20_000);
 const TRIES: usize = 5;
 const INSTALL: &str = r#"cat >"$0.new" && chmod 755 "$0.new" && mv "$0.new" "$0-loader""#;
 
-/// The load that an earlier command with the same wish has begun. Another load of the same database is refused.
-pub(crate) async fn find(primary: &impl Host, wish: &Wish) -> Result<Option<Report>> {
+/// The load that an earlier command for the same database and moment has begun. Another load of the same database is refused.
+pub(crate) async fn find(primary: &impl Host, wanted: &WantedDatabase) -> Result<Option<Report>> {
     let mut reports = primary.ask_loader(&Request::List).await?.unwrap_or_default();
-    reports.retain(|report| report.wish.database == wish.database);
+    reports.retain(|report| report.wanted.database == wanted.database);
     for report in &reports {
         if let State::Failed(why) = &report.state {
-            terminal::warn(&format!("An earlier load of {} has ended: {why}.", wish.database));
+            terminal::warn(&format!("An earlier load of {} has ended: {why}.", wanted.database));
         }
     }
-    reports.into_iter().find(|report| report.state.is_alive()).map(|report| require_same(report, wish)).transpose()
+    reports.into_iter().find(|report| report.state.is_alive()).map(|report| require_same(report, wanted)).transpose()
 }
 
 /// The report begins with the sentences of the `preflight`.
 pub(crate) async fn start(
     rescue: &Rescue<'_, impl Host>,
-    wish: &Wish,
+    wanted: &WantedDatabase,
     preflight: LoadPreflight,
     leniency: Leniency,
 ) -> Result<Report> {
     let (copy, primary) = (rescue.from, rescue.into);
     let closed =
         || Error::Refused(format!("{} does not admit the primary. Delete that copy with look --end.", copy.name()));
-    let request = Request::Start(Box::new(Order {
+    let request = Request::Start(Box::new(StartRequest {
         name: format!("{NAME_PREFIX}{}", Timestamp::now().as_microsecond()),
-        wish: wish.clone(),
+        wanted: wanted.clone(),
         is_partly_enough: leniency.partly,
         left: preflight.left,
         notes: preflight.notes,
@@ -60,7 +60,7 @@ pub(crate) async fn start(
     }
     let outdated =
         || Error::Refused("the operator is older than this plugin. Upgrade it, or use its own plugin.".to_owned());
-    require_same(reports.and_then(|mut reports| reports.pop()).ok_or_else(outdated)?, wish)
+    require_same(reports.and_then(|mut reports| reports.pop()).ok_or_else(outdated)?, wanted)
 }
 
 /// Returns the report once the database is loaded and proven. `is_attached` says that an earlier command has begun the load.
@@ -93,14 +93,14 @@ pub(crate) async fn follow(
             }
             State::Loaded { differences } => return Err(refuse_differences(differences)),
             State::Refused(blockers) => {
-                end(primary, Some(&report.wish.database)).await?;
+                end(primary, Some(&report.wanted.database)).await?;
                 let blockers = blockers.join(" ");
                 return Err(Error::Refused(format!(
                     "not everything can be loaded. {blockers} To go on without that, add --partly."
                 )));
             }
             State::Failed(why) => {
-                let ended = end(primary, Some(&report.wish.database)).await.err().map(|error| format!(" {error}"));
+                let ended = end(primary, Some(&report.wanted.database)).await.err().map(|error| format!(" {error}"));
                 return Err(Error::Failed(format!("The load has failed: {why}.{}", ended.unwrap_or_default())));
             }
         }
@@ -143,11 +143,11 @@ async fn watch(primary: &impl Host, name: &str, wait_ms: u64) -> Result<Report> 
     answer.map_err(lost)?.and_then(|mut reports| reports.pop()).ok_or_else(gone)
 }
 
-fn require_same(report: Report, wish: &Wish) -> Result<Report> {
-    if wish.repeats(&report.wish) {
+fn require_same(report: Report, wanted: &WantedDatabase) -> Result<Report> {
+    if wanted.repeats(&report.wanted) {
         return Ok(report);
     }
-    let Wish { database, moment, .. } = report.wish;
+    let WantedDatabase { database, moment, .. } = report.wanted;
     Err(Error::Refused(format!(
         "another command is loading {database} as it was at {moment}. Repeat that command to go on with it, or end the load with look --end."
     )))

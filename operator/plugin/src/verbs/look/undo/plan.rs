@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use pgherd_loader::order::Wish;
+use pgherd_loader::protocol::WantedDatabase;
 use serde_json::json;
 
 use super::{
@@ -200,9 +200,9 @@ impl Undo {
     }
 
     /// What the primary has to load, if the undo restores a whole database.
-    pub(super) fn find_wish(&self) -> Option<Wish> {
+    pub(super) fn find_wanted(&self) -> Option<WantedDatabase> {
         let (database, moment) = (self.origin.clone(), format!("the moment before {}", self.id));
-        matches!(self.target, Target::New(_)).then(|| Wish {
+        matches!(self.target, Target::New(_)).then(|| WantedDatabase {
             database,
             moment,
             spellings: vec![format!("undo {}", self.id)],
@@ -236,8 +236,8 @@ impl Undo {
     }
 
     pub(crate) async fn apply(&mut self, rescue: &Rescue<'_, impl Host>) -> Result<Outcome> {
-        if let Some(wish) = self.find_wish() {
-            return self.restore_database(rescue, &wish).await;
+        if let Some(wanted) = self.find_wanted() {
+            return self.restore_database(rescue, &wanted).await;
         }
         let _watchdog = rescue.start_watchdog()?;
         let mut transfer = Transfer::begin(rescue, &self.origin, self.database()).await?;
@@ -257,11 +257,11 @@ impl Undo {
         transfer.into.commit().await.map(|()| outcome)
     }
 
-    async fn restore_database(&mut self, rescue: &Rescue<'_, impl Host>, wish: &Wish) -> Result<Outcome> {
-        let (report, is_attached) = match load::find(rescue.into, wish).await? {
+    async fn restore_database(&mut self, rescue: &Rescue<'_, impl Host>, wanted: &WantedDatabase) -> Result<Outcome> {
+        let (report, is_attached) = match load::find(rescue.into, wanted).await? {
             Some(report) => (report, true),
             // The plan has shown the preflight's findings.
-            None => (load::start(rescue, wish, LoadPreflight::default(), self.leniency).await?, false),
+            None => (load::start(rescue, wanted, LoadPreflight::default(), self.leniency).await?, false),
         };
         let mut report = load::follow(rescue.into, report, (self.leniency, is_attached), rescue.progress).await?;
         self.notes.append(&mut report.notes);

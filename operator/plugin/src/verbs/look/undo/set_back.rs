@@ -14,7 +14,7 @@ use pgherd_crds::{
     Reason,
     v1alpha1::postgres_cluster::{MemberPhase::Known, MemberStatus},
 };
-use pgherd_loader::order::{Report, Wish};
+use pgherd_loader::protocol::{Report, WantedDatabase};
 use serde_json::json;
 
 use self::present::Present;
@@ -61,10 +61,10 @@ pub(crate) async fn run(session: &Session, call: &Restore, database: &str) -> Re
         terminal::confirm_loss(change, &effect).await?;
     }
     let spellings = vec![format!("{} {:?}", call.to, call.timeline), format!("{goal:?}")];
-    let wish = Wish { database: database.to_owned(), moment, spellings };
+    let wanted = WantedDatabase { database: database.to_owned(), moment, spellings };
     let explain = |error| explain_failure(database, error);
-    let (pod, mut loaded) = load_or_attach(session, call, &cluster, (goal, &wish)).await.map_err(explain)?;
-    let (primary, moment) = (Instance { session, pod: &pod }, loaded.wish.moment.clone());
+    let (pod, mut loaded) = load_or_attach(session, call, &cluster, (goal, &wanted)).await.map_err(explain)?;
+    let (primary, moment) = (Instance { session, pod: &pod }, loaded.wanted.moment.clone());
     let [load_time, proof_time] =
         [loaded.load_ms, loaded.proof_ms].map(|ms| time::span(i64::try_from(ms / 1000).unwrap_or_default()));
     session.say_step(&format!("{database} was loaded in {load_time}, and compared with the copy in {proof_time}"))?;
@@ -105,14 +105,15 @@ async fn load_or_attach(
     session: &Session,
     call: &Restore,
     cluster: &Cluster,
-    (goal, wish): (Goal, &Wish),
+    (goal, wanted): (Goal, &WantedDatabase),
 ) -> Result<(String, Report)> {
     let (progress, mut pod) = (limit_progress(session), cluster.status.primary.text().to_owned());
-    let earlier = wait::limit(session, load::find(&Instance { session, pod: &pod }, wish)).await?;
+    let earlier = wait::limit(session, load::find(&Instance { session, pod: &pod }, wanted)).await?;
     let is_attached = earlier.is_some();
     let report = if let Some(report) = earlier {
-        session.note_load(&pod, &wish.database);
-        session.say_step(&format!("attaching to the load of {} as it was at {}", wish.database, report.wish.moment))?;
+        session.note_load(&pod, &wanted.database);
+        session
+            .say_step(&format!("attaching to the load of {} as it was at {}", wanted.database, report.wanted.moment))?;
         report
     } else {
         let change = &call.change;
@@ -122,15 +123,15 @@ async fn load_or_attach(
         let cluster = session.api.get(CLUSTERS, &change.name).await?;
         let (from, into) = find_instances(session, &copy, &cluster).await?;
         let rescue = Rescue::new(PREFIX, &from, &into, &progress);
-        let present = wait::limit(session, Present::inspect(&into, &wish.database)).await?;
+        let present = wait::limit(session, Present::inspect(&into, &wanted.database)).await?;
         let preflight = wait::limit(session, plan::check_past(&rescue, &present)).await?;
         checks::require_known_room(&cluster, preflight.bytes)?;
-        session.say_step(&format!("loading {} ({}) in {}", wish.database, size(preflight.bytes), into.pod))?;
+        session.say_step(&format!("loading {} ({}) in {}", wanted.database, size(preflight.bytes), into.pod))?;
         into.pod.clone_into(&mut pod);
-        session.note_load(&pod, &wish.database);
-        wait::limit(session, load::start(&rescue, wish, preflight, call.leniency)).await?
+        session.note_load(&pod, &wanted.database);
+        wait::limit(session, load::start(&rescue, wanted, preflight, call.leniency)).await?
     };
-    session.note_unfinished(format!("The database {} was not changed.", wish.database));
+    session.note_unfinished(format!("The database {} was not changed.", wanted.database));
     let primary = Instance { session, pod: &pod };
     let loaded = wait::limit(session, load::follow(&primary, report, (call.leniency, is_attached), &progress)).await?;
     Ok((pod, loaded))

@@ -2,14 +2,14 @@
 
 use pgherd_loader::{
     database::drop_orphans,
-    order::{IS_BEING_READ, NAME_PREFIX, Report, Request, State, Wish},
+    protocol::{IS_BEING_READ, NAME_PREFIX, Report, Request, State, WantedDatabase},
 };
 use pgherd_test_kit::wait_until;
 
 use super::{
     pod::{close_door, describe_site, set_free_mib},
     postgres::Postgres,
-    set_backs::{DATABASES, assert_refused, build_rescue, open_look, set_back, set_back_with, wish},
+    set_backs::{DATABASES, assert_refused, build_rescue, open_look, set_back, set_back_with, wanted},
     site::{Shop, Site},
     takes::take,
 };
@@ -29,7 +29,9 @@ const FULL_MIB: u64 = 400;
 const VISITS: &str = "SET ROLE app; CREATE TABLE visits AS SELECT generate_series(1, 100) AS id;";
 
 async fn begin(site: &Site, look: &Postgres) -> Report {
-    load::start(&build_rescue(site, look), &wish("shop"), LoadPreflight::default(), Leniency::default()).await.unwrap()
+    load::start(&build_rescue(site, look), &wanted("shop"), LoadPreflight::default(), Leniency::default())
+        .await
+        .unwrap()
 }
 
 async fn await_step(site: &Site, words: &str) {
@@ -52,7 +54,7 @@ async fn a_load_waits_for_room_without_the_plugin_and_only_the_same_command_swap
     look.await_answer(IS_BEING_READ, "t").await;
     assert_eq!(drop_orphans(&describe_site(&site.live)).await.unwrap(), [""; 0]);
     assert_refused(
-        load::find(&site.live, &Wish { spellings: Vec::new(), ..wish("shop") }).await,
+        load::find(&site.live, &WantedDatabase { spellings: Vec::new(), ..wanted("shop") }).await,
         "another command is loading shop",
     );
 

@@ -8,7 +8,7 @@ use pgherd_loader::{
         self, Site,
         pace::{Machine, Supply},
     },
-    order::{READERS_PREFIX, Report, Request},
+    protocol::{READERS_PREFIX, Report, Request},
 };
 
 use super::postgres::{Postgres, major_version};

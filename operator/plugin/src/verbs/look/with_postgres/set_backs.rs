@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Stdio};
 
-use pgherd_loader::order::{Report, Wish};
+use pgherd_loader::protocol::{Report, WantedDatabase};
 use pgherd_test_kit::realistic::{self, Contents};
 use tokio::process::Child;
 
@@ -51,16 +51,16 @@ pub(super) struct Loaded {
     pub report: Report,
 }
 
-pub(super) fn wish(database: &str) -> Wish {
-    Wish { database: database.to_owned(), moment: "then".to_owned(), spellings: vec!["then".to_owned()] }
+pub(super) fn wanted(database: &str) -> WantedDatabase {
+    WantedDatabase { database: database.to_owned(), moment: "then".to_owned(), spellings: vec!["then".to_owned()] }
 }
 
 /// Begins a load, or attaches to it.
 pub(super) async fn load(rescue: &Rescue<'_, Postgres>, database: &str, leniency: Leniency) -> Result<Loaded> {
-    let (present, wish) = (Present::inspect(rescue.into, database).await?, wish(database));
-    let (report, is_attached) = match load::find(rescue.into, &wish).await? {
+    let (present, wanted) = (Present::inspect(rescue.into, database).await?, wanted(database));
+    let (report, is_attached) = match load::find(rescue.into, &wanted).await? {
         Some(report) => (report, true),
-        None => (load::start(rescue, &wish, check_past(rescue, &present).await?, leniency).await?, false),
+        None => (load::start(rescue, &wanted, check_past(rescue, &present).await?, leniency).await?, false),
     };
     Ok(Loaded { present, report: load::follow(rescue.into, report, (leniency, is_attached), rescue.progress).await? })
 }

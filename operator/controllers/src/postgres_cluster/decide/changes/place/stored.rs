@@ -5,7 +5,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::{NodeFailures, PreferenceStatus};
 
 use crate::{clock::render_seconds, postgres_cluster::validate::ValidatedPreference};
 
-/// A new selector is a later wish than the user's last switchover, so it ends that choice.
+/// A new selector is a later request than the user's last switchover, so it ends that choice.
 pub(super) fn read_record(stored: Option<&PreferenceStatus>, preference: &ValidatedPreference) -> PlaceRecord {
     let Some(stored) = stored else { return PlaceRecord::default() };
     let read =

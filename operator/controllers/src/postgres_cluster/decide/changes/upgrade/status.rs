@@ -3,7 +3,7 @@
 use pgherd_core::{agent_api::UpgradeAnswer, cluster::in_place::InPlaceStep};
 use pgherd_crds::v1alpha1::postgres_cluster::{UpgradePhase, UpgradeStatus};
 
-use super::{LossOrder, PlanInput, keys};
+use super::{LossConsent, PlanInput, keys};
 use crate::postgres_cluster::decide::changes::in_place::{StepPhase, describe_step};
 
 const CHECKS_AGAIN: &str = "pgherd checks again after a minute, and shows this result until that check has ended";
@@ -61,7 +61,7 @@ pub(super) fn describe(
         }
         Some((StepPhase::Refused, _)) if let Some(UpgradeAnswer::Loses(losses)) = answer => (
             UpgradePhase::Refused,
-            Some(LossOrder { cluster: input.cluster, version: version? }.explain_upgrade(losses)),
+            Some(LossConsent { cluster: input.cluster, version: version? }.explain_upgrade(losses)),
         ),
         // A check can take minutes, so the user may have corrected the cause long before the refusal ends.
         Some((StepPhase::Refused, Some(why))) if matches!(step, InPlaceStep::Refused { .. }) => {

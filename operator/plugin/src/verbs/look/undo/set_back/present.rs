@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use pgherd_core::postgres::roles::is_reserved_database;
-use pgherd_loader::order::NAME_PREFIX;
+use pgherd_loader::protocol::NAME_PREFIX;
 use serde::Deserialize;
 use serde_json::Value;
 

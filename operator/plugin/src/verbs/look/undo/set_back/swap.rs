@@ -1,7 +1,7 @@
 //! Gives a loaded database its name. A set-back also ends the sessions that would stay in the replaced one.
 
 use pgherd_core::postgres::roles::tenants::LOCAL_GROUP;
-use pgherd_loader::order::Report;
+use pgherd_loader::protocol::Report;
 
 use super::{named_views::refresh_named_views, present::Present};
 use crate::{
@@ -67,7 +67,7 @@ pub(crate) async fn open_loaded(
 async fn finish(rescue: &Rescue<'_, impl Host>, loaded: &mut Report, name: &str) {
     loaded.left.extend(refresh_named_views(rescue, name).await);
     // The process of the load also ends by itself now, so a failure is only a warning.
-    if let Err(error) = load::end(rescue.into, Some(&loaded.wish.database)).await {
+    if let Err(error) = load::end(rescue.into, Some(&loaded.wanted.database)).await {
         terminal::warn(&error.to_string());
     }
 }

@@ -1,5 +1,5 @@
-//! The user's orders: `suspend`, `restore`, `retired`, a major upgrade, and the requests in annotations. They are read from the present
-//! object in every reconcile, even if the rest of its spec is invalid. An order that can't be read is not withdrawn.
+//! The user's requests: `suspend`, `restore`, `retired`, a major upgrade, and the requests in annotations. They are read from the present
+//! object in every reconcile, even if the rest of its spec is invalid. A request that can't be read is not withdrawn.
 
 use pgherd_core::{
     agent_api::{RecoveryTarget, RestoreQuestion},
@@ -13,8 +13,8 @@ use pgherd_crds::{
 use super::held::before_upgrade;
 use crate::postgres_cluster::validate::{PendingUpgrade, Problem, Requests, ValidatedCluster, read_restore};
 
-/// Gives a stand-in the status and the orders that the object has now.
-pub(super) fn follow_orders(
+/// Gives a stand-in the status and the requests that the object has now.
+pub(super) fn follow_requests(
     stand_in: ValidatedCluster,
     object: &PostgresCluster,
     unread: &[Problem],

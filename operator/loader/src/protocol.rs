@@ -18,7 +18,7 @@ pub enum Request {
     /// Reports all loads.
     List,
     /// Begins a load, unless one of the same database is alive. Reports the load that is alive then.
-    Start(Box<Order>),
+    Start(Box<StartRequest>),
     /// Reports the load with this name when it has stopped working, or after so many milliseconds.
     Watch { name: String, wait_ms: u64 },
     /// Ends the loads of this database, or all loads, and drops what they have loaded. A database that was swapped in stays.
@@ -28,7 +28,7 @@ pub enum Request {
 /// What a command wants to get back.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Wish {
+pub struct WantedDatabase {
     /// Its name in the copy.
     pub database: String,
     /// The copy's moment, for people.
@@ -37,8 +37,8 @@ pub struct Wish {
     pub spellings: Vec<String>,
 }
 
-impl Wish {
-    /// Whether a command with this wish repeats the one with the `earlier` wish.
+impl WantedDatabase {
+    /// Whether a command that wants this database repeats the `earlier` one.
     #[must_use]
     pub fn repeats(&self, earlier: &Self) -> bool {
         self.database == earlier.database && self.spellings.iter().any(|it| earlier.spellings.contains(it))
@@ -47,10 +47,11 @@ impl Wish {
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Order {
+pub struct StartRequest {
     /// The name of the new database.
     pub name: String,
-    pub wish: Wish,
+    #[serde(rename = "wish")]
+    pub wanted: WantedDatabase,
     /// It goes on without what can't be loaded.
     pub is_partly_enough: bool,
     /// What the plugin has found out beforehand. The report begins with these sentences.
@@ -94,7 +95,8 @@ impl CopyLogin {
 #[serde(rename_all = "camelCase", default)]
 pub struct Report {
     pub name: String,
-    pub wish: Wish,
+    #[serde(rename = "wish")]
+    pub wanted: WantedDatabase,
     pub state: State,
     /// Sentences about what the new database lacks. The user was told of these, or of their danger, before any row was copied.
     pub left: Vec<String>,
@@ -143,15 +145,15 @@ mod tests {
 
     #[test]
     fn a_command_is_repeated_by_the_same_words_or_by_the_same_moment() {
-        let wish = |database: &str, spellings: [&str; 2]| Wish {
+        let wanted = |database: &str, spellings: [&str; 2]| WantedDatabase {
             database: database.to_owned(),
             spellings: spellings.map(String::from).into(),
-            ..Wish::default()
+            ..WantedDatabase::default()
         };
-        let first = wish("app", ["5 minutes ago", "10:00"]);
-        assert!(wish("app", ["5 minutes ago", "10:07"]).repeats(&first));
-        assert!(wish("app", ["today 10:00", "10:00"]).repeats(&first));
-        assert!(!wish("app", ["6 minutes ago", "10:01"]).repeats(&first));
-        assert!(!wish("wiki", ["5 minutes ago", "10:00"]).repeats(&first));
+        let first = wanted("app", ["5 minutes ago", "10:00"]);
+        assert!(wanted("app", ["5 minutes ago", "10:07"]).repeats(&first));
+        assert!(wanted("app", ["today 10:00", "10:00"]).repeats(&first));
+        assert!(!wanted("app", ["6 minutes ago", "10:01"]).repeats(&first));
+        assert!(!wanted("wiki", ["5 minutes ago", "10:00"]).repeats(&first));
     }
 }

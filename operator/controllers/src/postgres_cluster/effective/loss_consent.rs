@@ -1,4 +1,4 @@
-//! The order that lets a major upgrade or its rollback discard data: the annotation `pgherd.dev/accept-loss`. Pure.
+//! The consent that lets a major upgrade or its rollback discard data: the annotation `pgherd.dev/accept-loss`. Pure.
 //!
 //! Its value names the loss and the occasion. An occasion begins when `spec.version` asks for the change, and ends when it no longer
 //! does. So the annotation may stay in a manifest, and permits nothing on a later occasion.
@@ -11,14 +11,14 @@ use crate::{kubernetes::short_hash::hex8, postgres_cluster::validate::ValidatedC
 /// The name of what a rollback loses.
 const WRITES: &str = "writes-since-upgrade";
 
-/// The order for a change of the data's major version.
-pub struct LossOrder<'a> {
+/// The consent for a change of the data's major version.
+pub struct LossConsent<'a> {
     pub cluster: &'a ValidatedCluster,
     /// The version that the spec asks for.
     pub version: u32,
 }
 
-impl LossOrder<'_> {
+impl LossConsent<'_> {
     /// The generation of the spec with which this occasion has begun.
     #[must_use]
     pub fn requested_generation(&self) -> i64 {

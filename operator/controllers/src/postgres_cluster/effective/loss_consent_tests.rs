@@ -1,4 +1,4 @@
-//! Which objects order the loss of data by an upgrade or by its rollback, and which only look like it.
+//! Which objects consent to the loss of data by an upgrade or by its rollback, and which only look like it.
 
 use kube::ResourceExt;
 use pgherd_core::{
@@ -8,7 +8,7 @@ use pgherd_core::{
 use pgherd_crds::PostgresCluster;
 use serde_json::{from_value, json};
 
-use super::{LossOrder, SpecFacts, decide_spec, fit_to_cluster};
+use super::{LossConsent, SpecFacts, decide_spec, fit_to_cluster};
 use crate::postgres_cluster::{
     decide::{Action, Memory, changes::Answered, decide},
     observe::{
@@ -68,16 +68,16 @@ fn obey(mut object: PostgresCluster, message: &str) -> PostgresCluster {
     object
 }
 
-/// A reverted object with the order that its status asks for.
-fn ordered() -> PostgresCluster {
+/// A reverted object with the consent that its status asks for.
+fn requested() -> PostgresCluster {
     let reverted = upgraded(16);
     let cluster = fit(&reverted, &with_kept_replica());
-    obey(reverted, &LossOrder { cluster: &cluster, version: cluster.refused_rollback.unwrap() }.explain_rollback())
+    obey(reverted, &LossConsent { cluster: &cluster, version: cluster.refused_rollback.unwrap() }.explain_rollback())
 }
 
 #[test]
 fn the_printed_command_rolls_back_also_after_another_edit() {
-    let mut object = ordered();
+    let mut object = requested();
     assert!(rolls_back(&object));
     let status = object.status.as_mut().unwrap().upgrade.as_mut().unwrap();
     (status.requested_generation, object.metadata.generation) = (object.metadata.generation, Some(99));
@@ -85,25 +85,25 @@ fn the_printed_command_rolls_back_also_after_another_edit() {
 }
 
 #[test]
-fn an_order_of_another_occasion_rolls_nothing_back() {
+fn a_consent_of_another_occasion_rolls_nothing_back() {
     let changes: [fn(&mut PostgresCluster); 3] = [
         |later_revert| later_revert.metadata.generation = Some(99),
         |later_upgrade| later_upgrade.status.as_mut().unwrap().system_id = Some("8".into()),
         |later_object| later_object.metadata.uid = Some("other".into()),
     ];
     for change in changes {
-        let mut object = ordered();
+        let mut object = requested();
         change(&mut object);
         assert!(!rolls_back(&object));
     }
-    let mut unreverted = ordered();
+    let mut unreverted = requested();
     unreverted.spec.version = Some(17);
     assert!(!rolls_back(&unreverted));
     assert_eq!(fit(&unreverted, &with_kept_replica()).refused_rollback, None);
 }
 
 #[test]
-fn a_rollback_that_has_begun_is_completed_without_the_order() {
+fn a_rollback_that_has_begun_is_completed_without_the_consent() {
     let mut seen = with_kept_replica();
     let mark = seen.register.as_mut().unwrap().view.register.upgrade.as_mut().unwrap();
     (mark.version, mark.goes_back) = (16, true);
@@ -112,7 +112,7 @@ fn a_rollback_that_has_begun_is_completed_without_the_order() {
 }
 
 #[test]
-fn an_upgrade_with_losses_prints_an_order_that_reaches_the_primary_only_on_that_occasion() {
+fn an_upgrade_with_losses_prints_a_consent_that_reaches_the_primary_only_on_that_occasion() {
     let mut object = upgraded(17);
     let status = object.status.as_mut().unwrap();
     (status.version, status.upgrade) = (Some("16.4".into()), None);
@@ -138,6 +138,6 @@ fn an_upgrade_with_losses_prints_an_order_that_reaches_the_primary_only_on_that_
     for (generation, expected) in [(object.metadata.generation, Some("subscriptions-1")), (Some(99), None)] {
         object.metadata.generation = generation;
         let cluster = fit(&object, &seen);
-        assert_eq!(LossOrder { cluster: &cluster, version: 17 }.find_accepted(), expected);
+        assert_eq!(LossConsent { cluster: &cluster, version: 17 }.find_accepted(), expected);
     }
 }

@@ -1,4 +1,4 @@
-//! The order that lets a major upgrade or its rollback discard data, as a user takes it from the status.
+//! The consent that lets a major upgrade or its rollback discard data, as a user takes it from the status.
 
 use pgherd_crds::{PostgresClusterStatus, names::keys, v1alpha1::conditions::CHANGES_PROCEED};
 
@@ -9,7 +9,7 @@ use crate::{
     wait::{Polled, until},
 };
 
-/// The command that the status prints, if it asks for an order.
+/// The command that the status prints, if it asks for consent.
 #[must_use]
 pub fn find_command(status: &PostgresClusterStatus) -> Option<&str> {
     status.condition(CHANGES_PROCEED)?.message.lines().find(|line| line.contains(keys::ACCEPT_LOSS))
@@ -20,7 +20,7 @@ pub fn find_command(status: &PostgresClusterStatus) -> Option<&str> {
 /// # Errors
 /// If it does not in time.
 pub async fn wait_command(cluster: &Cluster) -> Result<String> {
-    until("the status to ask for an order", TIMEOUT, async || {
+    until("the status to ask for consent", TIMEOUT, async || {
         let status = cluster.status().await?;
         Ok(find_command(&status).map_or_else(|| Polled::NotYet(describe(&status)), |it| Polled::Done(it.to_owned())))
     })

@@ -1,4 +1,4 @@
-//! Whether a follower has what `promote` demands.
+//! Whether a follower has what `promote` asks for.
 
 use jiff::Timestamp;
 

@@ -1,4 +1,4 @@
-//! A user suspends the cluster, or makes its spec invalid, beside other changes and faults. The user's orders must count all the same (I13).
+//! A user suspends the cluster, or makes its spec invalid, beside other changes and faults. The user's requests must count all the same (I13).
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -26,7 +26,7 @@ const SUSPEND: Fault = Fault::ChangeAndUndo(Change::Suspend);
 const NOTICES_WITHIN: Duration = Duration::from_secs(40);
 
 /// Three of 16 seeds get a missing Secret, a suspension or both. One of the three has a restore, which may be withdrawn meanwhile.
-pub(crate) fn draw_orders(seed: u64, others: &[Planned]) -> Vec<Planned> {
+pub(crate) fn draw_requests(seed: u64, others: &[Planned]) -> Vec<Planned> {
     // A cluster that is created again from such a manifest would never start.
     let goes_back = others.iter().any(|planned| matches!(planned.fault, Fault::GoBack { .. }));
     if !matches!(seed % 16, 12 | 13 | 15) || goes_back {
@@ -52,7 +52,7 @@ fn is_suspended(spec: &Value) -> bool {
 }
 
 /// Holds the register to each spec that has stood long enough to be noticed; never ends.
-pub(crate) async fn watch_orders(world: Arc<World>) {
+pub(crate) async fn watch_requests(world: Arc<World>) {
     let (mut spec, mut since, mut before) = (Value::Null, elapsed(), None);
     while !world.is_stopping() {
         sleep(Duration::from_secs(1)).await;
