@@ -93,7 +93,7 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
         let former_poolers = pooled.list_pods().await?;
         replace_operator(&cluster, version, step).await?;
         if step == "upgrade" {
-            set_back(&cluster).await?;
+            restore_database(&cluster).await?;
         }
         check_after(&format!("{step} of the operator")).await?;
         fail_over(&cluster).await?;
@@ -115,7 +115,7 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
 }
 
 /// The instances still have the earlier program, which may lack today's loader.
-async fn set_back(cluster: &Cluster) -> Result<()> {
+async fn restore_database(cluster: &Cluster) -> Result<()> {
     let primary = cluster.primary().await?;
     psql(NAMESPACE, &primary, "postgres", "CREATE DATABASE spare").await?;
     psql(NAMESPACE, &primary, "spare", "CREATE TABLE kept AS SELECT 42").await?;
@@ -125,7 +125,7 @@ async fn set_back(cluster: &Cluster) -> Result<()> {
     plugin(&["restore", "c", "--to", &moment, "--database=spare", "--confirm=c"]).await?;
     plugin(&["look", "c", "--end"]).await?;
     let rows = psql(NAMESPACE, &primary, "spare", "TABLE kept").await?;
-    claim(rows == "42", || format!("the database that was set back has the rows {rows:?}"))
+    claim(rows == "42", || format!("the database that was restored has the rows {rows:?}"))
 }
 
 /// The writer still gets its rows acknowledged, and none is lost.

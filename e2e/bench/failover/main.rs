@@ -6,6 +6,7 @@
 mod busy;
 mod consumer;
 mod crash_start;
+mod database_restore;
 mod figures;
 mod floor;
 mod hosted;
@@ -24,7 +25,6 @@ mod replay;
 mod reset;
 mod restore;
 mod sampling;
-mod set_back;
 mod side_by_side;
 mod sizes;
 mod switchovers;
@@ -103,7 +103,7 @@ async fn main() -> Result<()> {
         (planned_move::NAME, planned_move::measure(&client).boxed_local()),
         (planned_move::STREAMING, planned_move::measure_streaming(&client).boxed_local()),
         (restore::NAME, restore::measure(&client).boxed_local()),
-        (set_back::NAME, set_back::measure(&client).boxed_local()),
+        (database_restore::NAME, database_restore::measure(&client).boxed_local()),
         (replay::NAME, replay::measure(&client, cli.runs).boxed_local()),
         (crash_start::NAME, crash_start::measure(&client, cli.runs).boxed_local()),
         (reset::NAME, reset::measure(&client).boxed_local()),

@@ -2,7 +2,7 @@
 //!
 //! | Module | What it holds |
 //! |---|---|
-//! | [`schema`] | Turns the objects of a dump into SQL. A migration, an undo, a take and a set-back all use it. It is pure. |
+//! | [`schema`] | Turns the objects of a dump into SQL. A migration, an undo, a take and a database restore all use it. It is pure. |
 //! | [`protocol`] | What the plugin asks of the load of a whole database, and what it is told. |
 //! | [`control`] | Starts, watches and ends such loads, which go on without the plugin. |
 //! | [`database`] | One such load, from a temporary copy into the primary beside which it runs, and its proof. |

@@ -19,7 +19,7 @@ use pgherd_core::quantity;
 pub(crate) use self::check::Check;
 pub(crate) use self::dumps::Dumps;
 pub(crate) use self::hints::find_hint;
-pub(crate) use self::look::{Before, Inclusion, Leniency, Look};
+pub(crate) use self::look::{Before, Inclusion, Look, Overrides};
 pub(crate) use self::move_writes::MoveWrites;
 pub(crate) use self::moving::{MoveIn, TakeOver};
 pub(crate) use self::top::Top;
@@ -280,20 +280,20 @@ pub(crate) struct Restore {
     /// Follow this timeline [default: the one that was being written at TIME]
     #[arg(long, value_name = "NUMBER", value_parser = parse_timeline)]
     pub timeline: Option<u32>,
-    /// Set the cluster itself back. Later writes are lost
+    /// Restore the cluster itself. Later writes are lost
     #[arg(long)]
     pub in_place: bool,
     /// The new cluster's name [default: NAME-HHMM]
     #[arg(long, value_name = "NEW", conflicts_with = "in_place", value_parser = parse_name)]
     pub into: Option<String>,
-    /// Set only this database back, to a time or an id. The present one stays as DATABASE_replaced
+    /// Restore only this database, to a time or an id. The present one stays as DATABASE_replaced
     #[arg(long, conflicts_with_all = ["in_place", "into", "let_postgres_try"])]
     pub database: Option<String>,
     /// Make the copy even if pgherd finds a break in the WAL. It opens only if PostgreSQL reaches the target
     #[arg(long, conflicts_with = "in_place")]
     pub let_postgres_try: bool,
     #[command(flatten)]
-    pub leniency: Leniency,
+    pub overrides: Overrides,
 }
 
 /// Names become part of URLs.

@@ -109,8 +109,8 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
             rebuild::run(session.await?, change, pod, *delete_volumes).await
         }
         Some(Verb::Restore(call)) => match &call.database {
-            Some(database) => look::set_back(session.await?, call, database).await,
-            None if call.leniency.partly || call.leniency.accept_differences => {
+            Some(database) => look::restore_database(session.await?, call, database).await,
+            None if call.overrides.partly || call.overrides.accept_differences => {
                 Err(Error::WrongCall("--partly and --accept-differences go only with --database.".to_owned()))
             }
             None => restore::run(session.await?, call).await,

@@ -10,7 +10,7 @@ const KEYS: [&str; 12] = [
 pub enum Way {
     /// `pg_dump -Fc` and `pg_restore --create`.
     Control,
-    SetBack,
+    DatabaseRestore,
     Undo,
     Migration,
 }
@@ -53,7 +53,7 @@ fn parse_line(text: &str, version: u32) -> Option<(Line, bool)> {
     for word in words {
         match word {
             "control" => ways.push(Way::Control),
-            "set-back" => ways.push(Way::SetBack),
+            "restore" => ways.push(Way::DatabaseRestore),
             "undo" => ways.push(Way::Undo),
             "migration" => ways.push(Way::Migration),
             range => {

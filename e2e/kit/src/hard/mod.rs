@@ -97,7 +97,7 @@ impl Case {
         client::run_file(server, &self.database, &self.script, &variables).await.map(drop)
     }
 
-    /// Does on the live server what happens between the moment of the copy and the set-back or the drop, such as dropping a role.
+    /// Does on the live server what happens between the moment of the copy and the database restore or the drop, such as dropping a role.
     pub async fn run_later(&self, server: &impl Clients) -> io::Result<()> {
         match self.header.find("later") {
             Some(script) => psql(server, &self.database, script).await.map(drop),

@@ -95,8 +95,9 @@ async fn check_look_stays_inside(cluster: &Cluster) -> Result<()> {
     // This port admits everybody, so only the look's own egress can refuse it.
     look.wait_refused(&source, PROBES).await?;
     // The primary can load a database from the copy, and the application can't reach the copy.
-    let set_back = ["pgherd", "restore", "shop", "-n", namespace, "--to", &moment, "--database=app", "--confirm=shop"];
-    run("kubectl", &set_back, None).await?;
+    let restore_database =
+        ["pgherd", "restore", "shop", "-n", namespace, "--to", &moment, "--database=app", "--confirm=shop"];
+    run("kubectl", &restore_database, None).await?;
     let copy = find_address(namespace, "pgherd.dev/cluster=shop-look").await?;
     Pod { namespace, name: "toolbox" }.wait_refused(&copy, POSTGRES).await?;
     run("kubectl", &["pgherd", "look", "shop", "-n", namespace, "--end"], None).await.map(drop)

@@ -7,7 +7,7 @@ use pgherd_core::{
     agent_api::Phase,
     cluster::{
         register::{CheckedRestore, Register, Term},
-        rollback::{FailedAttempts, Milestone, register_committed, register_set_back},
+        rollback::{FailedAttempts, Milestone, register_committed, register_failed_attempts},
     },
 };
 use pgherd_protocol::lease::RegisterError;
@@ -36,7 +36,7 @@ pub async fn restore(agent: &Agent, register: &Register, checked: &CheckedRestor
     let nonce = register.holder.as_ref().map_or("", |holder| holder.boot_nonce.as_str());
     // An earlier agent in this pod had taken up the term. It may have been killed for lack of memory, and so may this one.
     if !nonce.is_empty() && nonce != agent.identity.boot_nonce {
-        amend(agent, register.term, |it| register_set_back(it, FailedAttempts::note_interruption)).await?;
+        amend(agent, register.term, |it| register_failed_attempts(it, FailedAttempts::note_interruption)).await?;
     }
     let outcome = tokio::select! {
         biased;
@@ -48,7 +48,8 @@ pub async fn restore(agent: &Agent, register: &Register, checked: &CheckedRestor
     if let Some(error) = outcome.as_ref().err().filter(counts) {
         let (why, now_ms) = (describe_chain(error), Boottime::now().millis_since(Boottime(0)));
         tracing::warn!(error = why, "an attempt at the restore failed");
-        let note = |it: &Register| register_set_back(it, |failed_attempts| failed_attempts.note_failure(&why, now_ms));
+        let note =
+            |it: &Register| register_failed_attempts(it, |failed_attempts| failed_attempts.note_failure(&why, now_ms));
         amend(agent, register.term, note).await?;
     }
     outcome
@@ -76,7 +77,7 @@ async fn keep_noting_progress(agent: &Agent, term: Term) -> Infallible {
         let reached =
             if status.phase == Phase::Restoring { Milestone::Downloaded(bytes) } else { Milestone::Replayed(bytes) };
         let note = |it: &Register| {
-            register_set_back(it, |failed_attempts| failed_attempts.note_progress(&agent.identity.pod, reached))
+            register_failed_attempts(it, |failed_attempts| failed_attempts.note_progress(&agent.identity.pod, reached))
                 .filter(|next| next != it)
         };
         if let Err(error) = amend(agent, term, note).await {

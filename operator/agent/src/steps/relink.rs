@@ -27,20 +27,20 @@ const PIECE: u64 = 256 << 10;
 
 /// Why the upgraded data directory was not made.
 #[derive(Debug)]
-enum Setback {
+enum RelinkFailure {
     /// The primary's answer did not arrive. That says nothing about the replica's data, so the replica keeps its data and asks again.
     Interrupted(UpstreamError),
     /// The replica needs a whole copy.
     Unfit(String),
 }
 
-impl Setback {
+impl RelinkFailure {
     fn unfit(why: impl Display) -> Self {
         Self::Unfit(why.to_string())
     }
 }
 
-impl From<UpstreamError> for Setback {
+impl From<UpstreamError> for RelinkFailure {
     fn from(error: UpstreamError) -> Self {
         if error.is_interruption() { Self::Interrupted(error) } else { Self::Unfit(describe_chain(&error)) }
     }
@@ -62,8 +62,8 @@ pub(super) async fn relink(
         Ok((begin, _)) => {
             return Ok(Err(format!("it needs WAL from {begin} on, and the primary has none before {slot_lsn}")));
         }
-        Err(Setback::Unfit(why)) => return Ok(Err(why)),
-        Err(Setback::Interrupted(error)) => return Err(error.into()),
+        Err(RelinkFailure::Unfit(why)) => return Ok(Err(why)),
+        Err(RelinkFailure::Interrupted(error)) => return Err(error.into()),
     };
     move_next_version_in(layout)?;
     Ok(Ok(SourceReport {
@@ -79,25 +79,25 @@ async fn make(
     archive: &Path,
     former: &Path,
     next: &Path,
-) -> Result<(Lsn, u64), Setback> {
+) -> Result<(Lsn, u64), RelinkFailure> {
     let bytes = fetch(|offset| session.read_file(ARCHIVE, offset, PIECE), archive).await?;
     let (archive, former, next) = (archive.to_owned(), former.to_owned(), next.to_owned());
     let made = file_work::run(move || {
         remove(&next, Proof::Unused).map_err(|error| describe_chain(&error))?;
         assemble(&archive, &former, &next).map_err(|error| error.to_string())
     });
-    Ok((made.await.map_err(Setback::unfit)?.map_err(Setback::Unfit)?, bytes))
+    Ok((made.await.map_err(RelinkFailure::unfit)?.map_err(RelinkFailure::Unfit)?, bytes))
 }
 
-async fn fetch<Piece>(read_from: impl Fn(u64) -> Piece, archive: &Path) -> Result<u64, Setback>
+async fn fetch<Piece>(read_from: impl Fn(u64) -> Piece, archive: &Path) -> Result<u64, RelinkFailure>
 where
     Piece: Future<Output = Result<Option<Vec<u8>>, UpstreamError>>,
 {
-    let mut file = fs::File::create(archive).map_err(Setback::unfit)?;
+    let mut file = fs::File::create(archive).map_err(RelinkFailure::unfit)?;
     let mut offset = 0;
     loop {
-        let piece = read_from(offset).await?.ok_or_else(|| Setback::unfit("the primary keeps nothing for it"))?;
-        file.write_all(&piece).map_err(Setback::unfit)?;
+        let piece = read_from(offset).await?.ok_or_else(|| RelinkFailure::unfit("the primary keeps nothing for it"))?;
+        file.write_all(&piece).map_err(RelinkFailure::unfit)?;
         offset += piece.len() as u64;
         if (piece.len() as u64) < PIECE {
             return Ok(offset);
@@ -119,7 +119,7 @@ mod tests {
     }
 
     /// The primary sends the first piece, and fails at the second one.
-    async fn fetch_until(failure: fn() -> ReplicationError) -> Setback {
+    async fn fetch_until(failure: fn() -> ReplicationError) -> RelinkFailure {
         let read_from = |offset| {
             ready(match offset {
                 0 => Ok(Some(vec![0; usize::try_from(PIECE).unwrap()])),
@@ -137,8 +137,8 @@ mod tests {
             || ReplicationError::UnexpectedEnd("a query"),
             || server_error("FATAL", "57P01"),
         ] {
-            let setback = fetch_until(failure).await;
-            assert!(matches!(setback, Setback::Interrupted(_)), "{setback:?}");
+            let failed = fetch_until(failure).await;
+            assert!(matches!(failed, RelinkFailure::Interrupted(_)), "{failed:?}");
         }
     }
 
@@ -146,6 +146,9 @@ mod tests {
     async fn a_replica_is_copied_if_the_primary_refuses_the_file_or_lacks_it() {
         let refused = fetch_until(|| server_error("ERROR", "42501")).await;
         let missing = fetch(|_| ready(Ok(None)), &tempfile::tempdir().unwrap().path().join(ARCHIVE)).await.unwrap_err();
-        assert!(matches!((&refused, &missing), (Setback::Unfit(_), Setback::Unfit(_))), "{refused:?}, {missing:?}");
+        assert!(
+            matches!((&refused, &missing), (RelinkFailure::Unfit(_), RelinkFailure::Unfit(_))),
+            "{refused:?}, {missing:?}"
+        );
     }
 }

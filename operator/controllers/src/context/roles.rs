@@ -55,7 +55,7 @@ pub(crate) struct RoleInputs {
     /// Its UID and its generation.
     pub(crate) cluster: (Option<String>, Option<i64>),
     pub(crate) term: Option<u64>,
-    /// The cluster's record of undos and set-backs.
+    /// The cluster's record of undos and database restores.
     pub(crate) undos: Option<String>,
     /// The number of PostgresRoles of that cluster.
     pub(crate) roles: u64,
@@ -74,7 +74,7 @@ pub struct Roles {
     ready: Option<(RoleInputs, u64)>,
     /// Of a cluster: the certificates of the CA with which its roles were last applied.
     ca: Option<String>,
-    /// Of a cluster: its record of undos and set-backs when its roles were last applied.
+    /// Of a cluster: its record of undos and database restores when its roles were last applied.
     undos: Option<String>,
     /// Of a cluster: the Secrets that had the right owner when they were looked at, with that owner's UID and the time.
     owners: BTreeMap<String, (Option<String>, u64)>,

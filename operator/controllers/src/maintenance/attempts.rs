@@ -39,7 +39,7 @@ impl Retry {
 }
 
 /// What a run that has failed means for the next ones.
-pub(super) struct Setback<'a> {
+pub(super) struct FailedRun<'a> {
     /// None if the backup is to blame, because another run would fail in the same way.
     pub(super) failures: Option<u32>,
     pub(super) attempts: Option<u32>,
@@ -49,11 +49,11 @@ pub(super) struct Setback<'a> {
     error: &'a str,
 }
 
-/// The summary of a completed run, or else its setback.
+/// The summary of a completed run, or else what its failure means.
 pub(super) fn judge_run<'a, Summary>(
     last: LastRun<'_>,
     outcome: &'a Result<VerifyJobOutcome<Summary>, String>,
-) -> Result<&'a Summary, Setback<'a>> {
+) -> Result<&'a Summary, FailedRun<'a>> {
     let (failure, error, downloads) = match outcome {
         Ok(VerifyJobOutcome::Completed(summary)) => return Ok(summary),
         Ok(VerifyJobOutcome::Failed(failure)) => (Some(failure), &failure.error, 1),
@@ -61,7 +61,7 @@ pub(super) fn judge_run<'a, Summary>(
         Err(why) => (None, why, 1),
     };
     let verdict = failure.filter(|failure| failure.blames_backup);
-    Err(Setback {
+    Err(FailedRun {
         failures: verdict.is_none().then(|| last.failures.saturating_add(1)),
         attempts: Some(last.attempts.saturating_add(downloads)).filter(|attempts| *attempts > 0),
         verdict,
@@ -70,7 +70,7 @@ pub(super) fn judge_run<'a, Summary>(
     })
 }
 
-impl Setback<'_> {
+impl FailedRun<'_> {
     /// Whether pgherd repeats the run by itself, after a pause.
     pub(super) fn is_repeated(&self) -> bool {
         self.verdict.is_none() && self.attempts < Some(MAX_ATTEMPTS)

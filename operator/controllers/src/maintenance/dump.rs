@@ -135,10 +135,10 @@ impl Task for DumpTask {
                     None => (Reason::Dumped, made),
                 }
             }
-            Err(setback) => {
-                (status.failures, status.attempts) = (setback.failures, setback.attempts);
+            Err(failed) => {
+                (status.failures, status.attempts) = (failed.failures, failed.attempts);
                 let what = format!("{backup} could not be dumped");
-                (setback.choose_reason(Reason::DumpFailed), setback.describe(&what, &self.retry, &run.job))
+                (failed.choose_reason(Reason::DumpFailed), failed.describe(&what, &self.retry, &run.job))
             }
         };
         status.message = Some(message.clone());

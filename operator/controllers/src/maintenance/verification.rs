@@ -178,20 +178,19 @@ impl Task for VerificationTask {
                 let finding = Finding::Good { config: run.config.clone(), summary: (*summary).clone(), at };
                 (Reason::Verified, message, Some(finding))
             }
-            Err(setback) => {
-                let describe = |what| setback.describe(&format!("{name} {what}"), &self.retry, &run.job);
-                match setback.verdict {
+            Err(failed) => {
+                let describe = |what| failed.describe(&format!("{name} {what}"), &self.retry, &run.job);
+                match failed.verdict {
                     Some(failure) => {
                         let finding = Finding::Bad { config: run.config.clone(), failure: failure.clone() };
                         (parse_reason(&failure.reason), describe("is not good"), Some(finding))
                     }
-                    None => (setback.choose_reason(Reason::TestRestoreFailed), describe("could not be verified"), None),
+                    None => (failed.choose_reason(Reason::TestRestoreFailed), describe("could not be verified"), None),
                 }
             }
         };
-        let (is_good, setback) = (judged.is_ok(), judged.as_ref().err());
-        let pause =
-            setback.filter(|setback| setback.is_repeated()).and_then(|setback| setback.failures).map(pause_after);
+        let (is_good, failed) = (judged.is_ok(), judged.as_ref().err());
+        let pause = failed.filter(|failed| failed.is_repeated()).and_then(|failed| failed.failures).map(pause_after);
         let last_run_time = Some(render_seconds(at));
         let status = VerificationStatus {
             backup: Some(name.clone()),
@@ -204,8 +203,8 @@ impl Task for VerificationTask {
             next_run_time: Some(render_seconds(later(at, pause.unwrap_or(self.every)))),
             message: Some(message.clone()),
             job: Some(run.job.clone()),
-            failures: setback.and_then(|setback| setback.failures),
-            attempts: setback.and_then(|setback| setback.attempts),
+            failures: failed.and_then(|failed| failed.failures),
+            attempts: failed.and_then(|failed| failed.attempts),
         };
         let condition = Draft::new(VERIFIED, is_good, reason, message);
         Conclusion { status, condition, is_news: true, finding }

@@ -243,7 +243,7 @@ pub(super) fn expects_primary(cluster: &PostgresCluster) -> bool {
     Lifecycle::of(cluster).permit(ControllerTask::Roles).is_ok()
 }
 
-/// The plugin changes this text with each undo and each set-back. Both can replace objects or a whole database within one term.
+/// The plugin changes this text with each undo and each database restore. Both can replace objects or a whole database within one term.
 #[must_use]
 pub fn find_undos(cluster: &PostgresCluster) -> Option<&String> {
     cluster.annotations().get(keys::UNDOS)

@@ -195,7 +195,7 @@ impl Register {
 
 /// The register with changed failed attempts. None if the restore can't be rolled back.
 #[must_use]
-pub fn register_set_back(register: &Register, change: impl FnOnce(&mut FailedAttempts)) -> Option<Register> {
+pub fn register_failed_attempts(register: &Register, change: impl FnOnce(&mut FailedAttempts)) -> Option<Register> {
     let mut next = register.clone();
     let Rollback::Possible { failed_attempts, .. } = next.restore.as_mut()?.rollback.as_deref_mut()? else {
         return None;

@@ -7,7 +7,7 @@ use pgherd_core::{
         observation::Observation,
         register::{MemberId, Register, RestoreMark, Term},
         restore::{RETURN_MS, RestoreInput, RestoreRequest, decide_restore},
-        rollback::{FAILING_MS, Milestone, register_committed, register_set_back},
+        rollback::{FAILING_MS, Milestone, register_committed, register_failed_attempts},
         transitions::register_observed,
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
@@ -80,11 +80,13 @@ impl Scene {
     }
 
     fn fail(&mut self, at_ms: u64) {
-        self.register = register_set_back(&self.register, |it| it.note_failure("no key", at_ms)).expect("a rollback");
+        self.register =
+            register_failed_attempts(&self.register, |it| it.note_failure("no key", at_ms)).expect("a rollback");
     }
 
     fn advance(&mut self, reached: Milestone) {
-        self.register = register_set_back(&self.register, |it| it.note_progress("c-0", reached)).expect("a rollback");
+        self.register =
+            register_failed_attempts(&self.register, |it| it.note_progress("c-0", reached)).expect("a rollback");
     }
 
     /// Commits wait for no replica, and the restore is rolled back while the former primary does not answer.

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     LoadError,
-    schema::{Encoding, Object, likeness},
+    schema::{Encoding, Object, normalized_comparison},
 };
 
 /// A command line has room for so many names of tables.
@@ -112,7 +112,7 @@ pub(super) async fn compare_schemas(
     if tables.len() <= size {
         load.begin_step("comparing the schema", 0);
         load.await_turn().await;
-        differences.extend(likeness::list_differences(
+        differences.extend(normalized_comparison::list_differences(
             dumped,
             &load.dump(Side::Loaded, encoding, &[]).await?,
             &skipped,
@@ -125,7 +125,7 @@ pub(super) async fn compare_schemas(
         load.await_turn().await;
         let (copy, loaded) =
             tokio::try_join!(load.dump(Side::Copy, encoding, selection), load.dump(Side::Loaded, encoding, selection))?;
-        differences.extend(likeness::list_differences(&copy, &loaded, &skipped));
+        differences.extend(normalized_comparison::list_differences(&copy, &loaded, &skipped));
         load.advance(selection.len() as u64);
     }
     Ok(differences)

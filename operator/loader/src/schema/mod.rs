@@ -10,7 +10,7 @@
 mod definition;
 mod encoding;
 mod facts;
-pub(crate) mod likeness;
+pub(crate) mod normalized_comparison;
 mod object;
 pub(crate) mod tokens;
 

@@ -13,7 +13,7 @@ DO $$ BEGIN
   END IF;
 END $$;
 
--- No other session ever sees this schema, because it is dropped before the commit. A second rescue in this database waits here.
+-- No other session ever sees this schema, because it is dropped before the commit. A second logical restore in this database waits here.
 CREATE SCHEMA pgherd_rescue;
 
 -- Gives a new object the privileges that it would have without ALTER DEFAULT PRIVILEGES. A dump's grants assume these.

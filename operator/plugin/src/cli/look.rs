@@ -7,7 +7,7 @@ use crate::entry_id::EntrySpan;
 
 /// What the load of a whole database may lack.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
-pub(crate) struct Leniency {
+pub(crate) struct Overrides {
     /// Load a whole database without what can't be loaded, such as the grants of a dropped role
     #[arg(long)]
     pub partly: bool,
@@ -38,7 +38,7 @@ pub(crate) struct Look {
     #[arg(long, hide = true, value_name = "WHICH")]
     pub neighbours: Option<Inclusion>,
     #[arg(skip)]
-    pub leniency: Leniency,
+    pub overrides: Overrides,
     #[arg(skip)]
     pub take_back: Option<EntrySpan>,
     #[arg(long, hide = true)]

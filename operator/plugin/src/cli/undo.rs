@@ -32,7 +32,7 @@ pub(crate) struct Undo {
     #[arg(long, requires = "id")]
     dry_run: bool,
     #[command(flatten)]
-    leniency: super::Leniency,
+    overrides: super::Overrides,
     /// Don't ask
     #[arg(short, long, requires = "id")]
     yes: bool,
@@ -48,7 +48,7 @@ impl Undo {
                 return Err(Error::WrongCall("--take-back needs the id that the undo has printed.".to_owned()));
             }
         };
-        let Self { min_rows, merge, neighbours, dry_run, yes, leniency, .. } = *self;
+        let Self { min_rows, merge, neighbours, dry_run, yes, overrides, .. } = *self;
         let (name, since) = (self.name.clone(), self.since.clone());
         Ok(Look {
             name,
@@ -60,7 +60,7 @@ impl Undo {
             take_back,
             dry_run,
             yes,
-            leniency,
+            overrides,
             ..Look::default()
         })
     }

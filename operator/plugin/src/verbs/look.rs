@@ -6,10 +6,10 @@ mod accident;
 mod commit;
 mod evidence;
 pub(super) mod list;
+mod logical_restore;
 mod loss;
 mod neighbours;
 mod open;
-mod rescue;
 mod run;
 mod take;
 mod undo;
@@ -18,7 +18,7 @@ mod undo;
 mod with_postgres;
 
 use self::open::Moment;
-pub(crate) use self::undo::{load::cancel as cancel_load, set_back::run as set_back};
+pub(crate) use self::undo::{database_restore::run as database_restore, load::cancel as cancel_load};
 use super::psql;
 use crate::{
     api::CLUSTERS,

@@ -1,6 +1,6 @@
 -- SQL_ASCII with names that are not UTF-8.
 --! options: ENCODING SQL_ASCII LOCALE_PROVIDER libc LOCALE 'C'
---! refusal set-back undo: names that are not UTF-8
+--! refusal restore undo: names that are not UTF-8
 --! refusal migration: objects have names that are not UTF-8
 --! remedy migration: SET client_encoding = SQL_ASCII;
 --! remedy migration: SELECT format('ALTER TABLE %I RENAME TO door; ALTER TABLE door RENAME %I TO size', E'T\374r', E'Gr\366\337e') \gexec

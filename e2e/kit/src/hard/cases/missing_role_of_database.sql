@@ -1,7 +1,7 @@
 -- A role with a grant only on the database is dropped after the moment of the copy.
 --! later: DROP OWNED BY gone_guest; DROP ROLE gone_guest
---! refusal set-back undo: gone_guest
---! remedy set-back undo: CREATE ROLE gone_guest LOGIN
+--! refusal restore undo: gone_guest
+--! remedy restore undo: CREATE ROLE gone_guest LOGIN
 CREATE ROLE gone_guest LOGIN;
 SET ROLE ann;
 CREATE TABLE t (id int PRIMARY KEY);

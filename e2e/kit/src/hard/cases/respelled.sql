@@ -1,11 +1,11 @@
 -- What no dump brings back exactly: PostgreSQL respells definitions, sorts inherited columns, drops invalid indexes, and refreshes views.
---! differs control set-back undo migration: respelled; Type: TABLE;
---! differs control set-back undo migration: of_open; Type: INDEX;
---! differs control set-back undo migration: respelled_view; Type: VIEW;
---! differs control set-back undo migration: adopted; Type: TABLE;
---! differs control set-back undo migration: the index public.failed is not valid
---! differs control set-back undo migration: a row of public.outdated
---! names set-back migration: outdated
+--! differs control restore undo migration: respelled; Type: TABLE;
+--! differs control restore undo migration: of_open; Type: INDEX;
+--! differs control restore undo migration: respelled_view; Type: VIEW;
+--! differs control restore undo migration: adopted; Type: TABLE;
+--! differs control restore undo migration: the index public.failed is not valid
+--! differs control restore undo migration: a row of public.outdated
+--! names restore migration: outdated
 SET ROLE ann;
 CREATE TABLE respelled (id int PRIMARY KEY, state varchar(10) CHECK (state IN ('open', 'done')), n int CHECK (n BETWEEN 1 AND 9 AND n <> 5));
 CREATE INDEX of_open ON respelled (id) WHERE state IN ('open', 'new');

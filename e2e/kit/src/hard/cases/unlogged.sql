@@ -1,6 +1,6 @@
 -- Unlogged tables and sequences. A copy that was recovered has lost their rows, but the source of a migration has them.
 -- Its unlogged sequences can lack a position altogether, and then begin again.
---! differs set-back undo: is at 1, and is_called is f
+--! differs restore undo: is at 1, and is_called is f
 SET ROLE ann;
 CREATE TABLE account (id int PRIMARY KEY);
 INSERT INTO account VALUES (1);

@@ -1,7 +1,7 @@
 -- A materialized view whose foreign table can no longer be read. It must be named, and must not keep the rest from coming back.
 --! refusal control: /nonexistent
---! differs set-back undo migration: the materialized view public.imported is filled
---! names set-back undo: imported
+--! differs restore undo migration: the materialized view public.imported is filled
+--! names restore undo: imported
 --! refusal migration: materialized views could not be filled
 --! names migration: public.imported
 CREATE EXTENSION file_fdw;

@@ -1,15 +1,15 @@
 //! Finds the neighbours of an accident: the other transactions that changed its tables in the same way at about the same time, or
 //! that deleted rows meanwhile. Pure.
 //!
-//! The WAL does not say who made a change. So `likeness` guesses which neighbours are parts of the accident, and the user decides.
+//! The WAL does not say who made a change. So `similarity` guesses which neighbours are parts of the accident, and the user decides.
 
-mod likeness;
+mod similarity;
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use self::likeness::Likeness;
+use self::similarity::Similarity;
 use super::{
     commit::{Commit, Shape},
     count, count_rows,
@@ -61,11 +61,11 @@ impl<'a> Neighbourhood<'a> {
                 && !other.rows.is_empty()
                 && other.losses.iter().all(|loss| is_about_rows(loss) && !loss.is_undone)
         });
-        let Some(likeness) = Likeness::new(&own, &others, choice) else {
+        let Some(similarity) = Similarity::new(&own, &others, choice) else {
             return Self { neighbours: Vec::new(), hides_traffic: false };
         };
         let (verdicts, hides_traffic): (Vec<_>, _) =
-            (others.iter().map(|other| likeness.judge(other)).collect(), likeness.hides_traffic());
+            (others.iter().map(|other| similarity.judge(other)).collect(), similarity.hides_traffic());
         let neighbours = others.into_iter().zip(verdicts).filter_map(|(other, verdict)| Some((other, verdict?)));
         Self { neighbours: neighbours.collect(), hides_traffic }
     }

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::{
     confirm, count,
-    rescue::{ask, host::find_readers},
+    logical_restore::{ask, host::find_readers},
     undo::load,
 };
 use crate::{

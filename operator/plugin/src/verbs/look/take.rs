@@ -11,12 +11,12 @@ use self::{
 };
 use super::{
     confirm, count_rows,
-    open::{self, Moment},
-    print_statements,
-    rescue::{
-        Rescue, ask, catalog::Catalog, checks::require_room, find_instances, host::Host, list_databases,
+    logical_restore::{
+        LogicalRestore, ask, catalog::Catalog, checks::require_room, find_instances, host::Host, list_databases,
         restore::Restoration, selection::Comparison, transfer::Transfer,
     },
+    open::{self, Moment},
+    print_statements,
 };
 use crate::{
     api::CLUSTERS,
@@ -45,8 +45,8 @@ pub(super) async fn run(
     };
     let (from, into) = find_instances(session, &copy, cluster).await?;
     let progress = |step: &str| session.say_step(step);
-    let rescue = Rescue::new("pgherd_take_", &from, &into, &progress);
-    let mut take = wait::limit(session, Take::prepare(&rescue, &copy, wanted, database)).await?;
+    let restore = LogicalRestore::new("pgherd_take_", &from, &into, &progress);
+    let mut take = wait::limit(session, Take::prepare(&restore, &copy, wanted, database)).await?;
     let bytes = take.restoration.count_bytes();
     require_room(cluster, bytes)?;
     let Take { table, schema, database, .. } = &take;
@@ -56,7 +56,7 @@ pub(super) async fn run(
         &format!("{name} ({size}) goes into the new schema {schema} of the database {database} in {}.", cluster.name()),
     )
     .await?;
-    let rows = wait::limit(session, take.apply(&rescue)).await.map_err(|error| match error {
+    let rows = wait::limit(session, take.apply(&restore)).await.map_err(|error| match error {
         Error::Failed(why) => Error::Failed(format!("The take has changed nothing. {why}")),
         error => error,
     })?;
@@ -79,17 +79,17 @@ pub(super) struct Take {
 impl Take {
     /// Changes nothing.
     pub(super) async fn prepare(
-        rescue: &Rescue<'_, impl Server>,
+        restore: &LogicalRestore<'_, impl Server>,
         copy: &Cluster,
         wanted: &str,
         database: Option<&str>,
     ) -> Result<Self> {
-        let (database, table) = find_table(rescue.from, copy, wanted, database).await?;
+        let (database, table) = find_table(restore.from, copy, wanted, database).await?;
         let script = include_str!("take/inspect.sql");
-        let target: Destination = ask(rescue.into, &database, script, &[("table", &json!(table).to_string())]).await?;
+        let target: Destination = ask(restore.into, &database, script, &[("table", &json!(table).to_string())]).await?;
         plan::validate_take(&table, &target)?;
         let (past, present) =
-            tokio::try_join!(rescue.observe_past(&database), Catalog::observe(rescue.into, &database))?;
+            tokio::try_join!(restore.observe_past(&database), Catalog::observe(restore.into, &database))?;
         let (comparison, schema) = (Comparison::new(&past, &present), plan::name_schema(&target));
         let taken = Taken::select(&comparison, &table, &schema)?;
         let has_namesake = target.has_table;
@@ -103,9 +103,9 @@ impl Take {
     }
 
     /// Returns the number of rows.
-    pub(super) async fn apply(&mut self, rescue: &Rescue<'_, impl Host>) -> Result<i64> {
-        let _watchdog = rescue.start_watchdog()?;
-        let mut transfer = Transfer::begin(rescue, &self.database, &self.database).await?;
+    pub(super) async fn apply(&mut self, restore: &LogicalRestore<'_, impl Host>) -> Result<i64> {
+        let _watchdog = restore.start_watchdog()?;
+        let mut transfer = Transfer::begin(restore, &self.database, &self.database).await?;
         self.restoration.stage(&mut transfer).await?;
         transfer.end_staging().await?;
         let counts = self.restoration.create_tables(&mut transfer).await?;

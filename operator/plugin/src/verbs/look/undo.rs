@@ -3,10 +3,11 @@
 //! if it knows of no damage that is left and of no later write that it has reversed. It saves what it overwrites, for `take_back`.
 //!
 //! `drops` brings back objects, and `rows` repairs tables that still exist. If that is impossible, because the database is gone or
-//! the names are in use again, `load` restores the whole database. `set_back` does that for any moment, and swaps it in.
+//! the names are in use again, `load` restores the whole database. `database_restore` does that for any moment, and swaps it in.
 
 mod announce;
 mod database;
+pub(super) mod database_restore;
 mod drops;
 pub(super) mod load;
 mod migrations;
@@ -16,7 +17,6 @@ mod record;
 pub(super) mod repair;
 mod report;
 mod rows;
-pub(super) mod set_back;
 pub(super) mod take_back;
 mod unlogged;
 mod verdict;
@@ -28,8 +28,9 @@ use std::{
 
 use self::plan::Undo;
 use super::{
-    confirm, list, open,
-    rescue::{Rescue, checks::require_room, find_instances},
+    confirm, list,
+    logical_restore::{LogicalRestore, checks::require_room, find_instances},
+    open,
 };
 use crate::{
     api::CLUSTERS,
@@ -67,10 +68,10 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry
         None => None,
     };
     let progress = limit_progress(session);
-    let rescue = Rescue { later: later.as_ref(), ..Rescue::new(PREFIX, &from, &into, &progress) };
+    let restore = LogicalRestore { later: later.as_ref(), ..LogicalRestore::new(PREFIX, &from, &into, &progress) };
     let explain = |error| explain_failure(session, call, error);
-    let mut undo = wait::limit(session, Undo::prepare(&rescue, &accident, call.merge)).await.map_err(explain)?;
-    undo.leniency = call.leniency;
+    let mut undo = wait::limit(session, Undo::prepare(&restore, &accident, call.merge)).await.map_err(explain)?;
+    undo.overrides = call.overrides;
     let wanted = undo.find_wanted();
     // A load that has begun has taken its room already.
     let is_loading = match &wanted {
@@ -82,7 +83,7 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry
     }
     report::show_plan(session, call, &accident, &undo)?;
     let outcome = if call.dry_run {
-        wait::limit(session, undo.dry_run(&rescue)).await
+        wait::limit(session, undo.dry_run(&restore)).await
     } else {
         confirm(call, &format!("This changes the running cluster {}.", call.name)).await?;
         session
@@ -90,7 +91,7 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry
         if let Some(wanted) = &wanted {
             session.note_load(into.pod, &wanted.database);
         }
-        wait::limit(session, undo.apply(&rescue)).await
+        wait::limit(session, undo.apply(&restore)).await
     };
     let outcome = outcome.map_err(explain)?;
     if !call.dry_run {

@@ -3,6 +3,7 @@
 
 mod accidents;
 mod claims;
+mod database_restores;
 mod hard;
 mod leftovers;
 mod loads;
@@ -12,7 +13,6 @@ mod realistic;
 mod recipes;
 mod saved_rows;
 mod scene;
-mod set_backs;
 mod site;
 mod take_backs;
 mod takes;

@@ -4,7 +4,7 @@ use pgherd_core::{
     agent_api::{Phase, RecoveryTarget, RestoreAnswer, RestoreQuestion},
     cluster::{
         register::{CheckedRestore, Term},
-        rollback::register_set_back,
+        rollback::register_failed_attempts,
     },
     postgres::timeline::TimelineId,
 };
@@ -255,8 +255,9 @@ fn seen_restoring(register: &Register) -> Observed {
 
 #[test]
 fn failed_attempts_and_the_rollback_stand_in_the_status() {
-    let fail =
-        |register: &Register, at_ms| register_set_back(register, |it| it.note_failure("no such key", at_ms)).unwrap();
+    let fail = |register: &Register, at_ms| {
+        register_failed_attempts(register, |it| it.note_failure("no such key", at_ms)).unwrap()
+    };
     let failed_once = fail(&begun(), 0);
     let status = plan(&seen_restoring(&failed_once), &mut Memory::default()).changes.restore.unwrap();
     assert_eq!((status.failed_attempts, status.last_error.as_deref()), (Some(1), Some("no such key")));

@@ -9,8 +9,8 @@ use crate::{
     error::Result,
     exec::Server,
     verbs::look::{
+        logical_restore::{ask, list_databases},
         loss::{Family, Loss},
-        rescue::{ask, list_databases},
     },
 };
 

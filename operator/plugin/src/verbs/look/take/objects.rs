@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use super::plan::Found;
 use crate::{
     error::Result,
-    verbs::look::rescue::{
+    verbs::look::logical_restore::{
         archive::Entry,
         catalog::build_schema,
         restore::Restoration,

@@ -1,7 +1,7 @@
 //! Chooses the name under which an undo restores a whole database. Pure.
 
 use super::preflight::LoadPreflight;
-use crate::verbs::look::rescue::sql::quote_name;
+use crate::verbs::look::logical_restore::sql::quote_name;
 
 /// PostgreSQL cuts a longer name.
 const NAME_BYTES: usize = 63;

@@ -7,13 +7,13 @@ use crate::{
     verbs::look::{
         accident::Accident,
         join_names,
-        loss::{Kind, Loss},
-        rescue::{
+        logical_restore::{
             archive::Entry,
             catalog::Catalog,
             selection::{Comparison, Ids, ObjectState, Selection},
             tables::Table,
         },
+        loss::{Kind, Loss},
     },
 };
 

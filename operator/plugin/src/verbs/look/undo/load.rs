@@ -8,12 +8,12 @@ use pgherd_loader::protocol::{NAME_PREFIX, Report, Request, StartRequest, State,
 
 use super::preflight::LoadPreflight;
 use crate::{
-    cli::Leniency,
+    cli::Overrides,
     error::{Error, Result},
     exec::{Instance, PROGRAM, Server, describe_failure, failed_to_run},
     session::Session,
     terminal,
-    verbs::look::rescue::{Progress, Rescue, host::Host, link::open_login},
+    verbs::look::logical_restore::{LogicalRestore, Progress, host::Host, link::open_login},
     wait::PAUSE,
 };
 
@@ -37,18 +37,18 @@ pub(crate) async fn find(primary: &impl Host, wanted: &WantedDatabase) -> Result
 
 /// The report begins with the sentences of the `preflight`.
 pub(crate) async fn start(
-    rescue: &Rescue<'_, impl Host>,
+    restore: &LogicalRestore<'_, impl Host>,
     wanted: &WantedDatabase,
     preflight: LoadPreflight,
-    leniency: Leniency,
+    overrides: Overrides,
 ) -> Result<Report> {
-    let (copy, primary) = (rescue.from, rescue.into);
+    let (copy, primary) = (restore.from, restore.into);
     let closed =
         || Error::Refused(format!("{} does not admit the primary. Delete that copy with look --end.", copy.name()));
     let request = Request::Start(Box::new(StartRequest {
         name: format!("{NAME_PREFIX}{}", Timestamp::now().as_microsecond()),
         wanted: wanted.clone(),
-        is_partly_enough: leniency.partly,
+        is_partly_enough: overrides.partly,
         left: preflight.left,
         notes: preflight.notes,
         copy: open_login(primary, copy).await?.ok_or_else(closed)?,
@@ -67,11 +67,11 @@ pub(crate) async fn start(
 pub(crate) async fn follow(
     primary: &impl Host,
     mut report: Report,
-    (leniency, is_attached): (Leniency, bool),
+    (overrides, is_attached): (Overrides, bool),
     progress: Progress<'_>,
 ) -> Result<Report> {
     // Only differences that an earlier command could name can be accepted.
-    let accepts = leniency.accept_differences && is_attached && !report.state.is_busy();
+    let accepts = overrides.accept_differences && is_attached && !report.state.is_busy();
     let (began, mut told, mut step) = (Instant::now(), Vec::new(), String::new());
     loop {
         for sentence in

@@ -1,6 +1,6 @@
 //! Advice for the tools that apply migrations. Each keeps its own record of them, which an undo may leave as it is. Pure.
 
-use crate::verbs::look::{accident::Accident, loss::Kind, rescue::catalog::Catalog};
+use crate::verbs::look::{accident::Accident, logical_restore::catalog::Catalog, loss::Kind};
 
 const DELETE_ROW: &str = "delete its row there";
 /// The table of each tool, and how the tool forgets a migration without running it backwards.

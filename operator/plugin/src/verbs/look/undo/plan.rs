@@ -7,28 +7,28 @@ use serde_json::json;
 
 use super::{
     database::NewDatabase,
+    database_restore::swap::open_loaded,
     drops::{self, Drops, Restorable},
     load, migrations,
     preflight::LoadPreflight,
     record::{Record, RecordedUndo},
     repair::{Repair, Setting},
     rows::Repairs,
-    set_back::swap::open_loaded,
     unlogged,
     verdict::Counts,
 };
 use crate::{
-    cli::Leniency,
+    cli::Overrides,
     entry_id::{EntrySpan, Position},
     error::{Error, Result},
     exec::Server,
     verbs::look::{
         accident::Accident,
-        loss::{Kind, Loss},
-        rescue::{
-            Rescue, catalog::Catalog, host::Host, list_databases, restore::Restoration, selection::Comparison,
+        logical_restore::{
+            LogicalRestore, catalog::Catalog, host::Host, list_databases, restore::Restoration, selection::Comparison,
             transfer::Transfer,
         },
+        loss::{Kind, Loss},
     },
 };
 
@@ -52,7 +52,7 @@ pub(crate) struct Undo {
     /// The doubts of the earlier undos that are still in force.
     earlier_doubts: Vec<String>,
     /// What the load of a whole database may lack.
-    pub leniency: Leniency,
+    pub overrides: Overrides,
 }
 
 pub(super) enum Target {
@@ -80,14 +80,18 @@ pub(crate) struct Outcome {
 
 impl Undo {
     /// Changes nothing.
-    pub(crate) async fn prepare(rescue: &Rescue<'_, impl Server>, accident: &Accident, merges: bool) -> Result<Self> {
+    pub(crate) async fn prepare(
+        restore: &LogicalRestore<'_, impl Server>,
+        accident: &Accident,
+        merges: bool,
+    ) -> Result<Self> {
         if let Some(loss) = accident.losses.iter().find(|loss| matches!(loss.kind, Kind::Unknown(_))) {
             return Err(Error::Refused(format!(
                 "{}, which this plugin does not know. Upgrade the plugin.",
                 loss.describe()
             )));
         }
-        let (then, now) = tokio::try_join!(list_databases(rescue.from), list_databases(rescue.into))?;
+        let (then, now) = tokio::try_join!(list_databases(restore.from), list_databases(restore.into))?;
         let oid = accident.newest.database_oid;
         let origin = then
             .get(&oid)
@@ -100,24 +104,24 @@ impl Undo {
                     "an earlier undo has restored {origin} as far as that is possible."
                 )));
             }
-            let preflight = LoadPreflight::observe(rescue, origin).await?;
+            let preflight = LoadPreflight::observe(restore, origin).await?;
             let target = NewDatabase::plan(preflight, origin, &in_use, &format!("A database {origin} exists again"));
             return Ok(Self::of_database(accident, origin, target));
         }
-        let past = rescue.observe_past(origin).await?;
+        let past = restore.observe_past(origin).await?;
         // An earlier undo may have given the database a new OID.
         let gone = || Error::Refused(format!("the database {origin} was dropped later. Undo that first."));
         let database = now.get(&oid).or(exists.then_some(origin)).ok_or_else(gone)?;
-        let present = Catalog::observe(rescue.into, database).await?;
+        let present = Catalog::observe(restore.into, database).await?;
         match drops::decide(&Comparison::new(&past, &present), accident)? {
             Drops::NameInUse(name) => {
-                let preflight = LoadPreflight::observe(rescue, origin).await?;
+                let preflight = LoadPreflight::observe(restore, origin).await?;
                 let target =
                     NewDatabase::plan(preflight, database, &in_use, &format!("The name {name} is in use again"));
                 Ok(Self::of_database(accident, origin, target))
             }
             Drops::Restorable(drops) => {
-                let record = Record::observe(rescue.into, database, accident.id).await?;
+                let record = Record::observe(restore.into, database, accident.id).await?;
                 record.require_covered_by(accident)?;
                 let setting = Setting { accident, past: &past, present: &present, record: &record, merges };
                 Self::in_place(&setting, origin, database, drops)
@@ -160,7 +164,7 @@ impl Undo {
                 .chain(migrations::advise(setting.present, accident))
                 .collect(),
             left: [accident.list_doubts(), drops.left, unlogged].concat(),
-            leniency: Leniency::default(),
+            overrides: Overrides::default(),
         })
     }
 
@@ -183,7 +187,7 @@ impl Undo {
             objects: vec![format!("database {}", target.name)],
             notes: [accident.warnings.as_slice(), &target.preflight.notes].concat(),
             target: Target::New(Box::new(target)),
-            leniency: Leniency::default(),
+            overrides: Overrides::default(),
             entry: None,
             earlier_doubts: Vec::new(),
             left,
@@ -226,21 +230,21 @@ impl Undo {
     }
 
     /// Makes the same comparisons as [`Self::apply`], but keeps no writer waiting, and changes nothing.
-    pub(crate) async fn dry_run(&mut self, rescue: &Rescue<'_, impl Host>) -> Result<Outcome> {
+    pub(crate) async fn dry_run(&mut self, restore: &LogicalRestore<'_, impl Host>) -> Result<Outcome> {
         let Target::InPlace(database) = &self.target else { return Ok(self.complete(Outcome::default(), Vec::new())) };
-        let _watchdog = rescue.start_watchdog()?;
-        let mut transfer = Transfer::begin(rescue, &self.origin, database).await?;
+        let _watchdog = restore.start_watchdog()?;
+        let mut transfer = Transfer::begin(restore, &self.origin, database).await?;
         self.stage(&mut transfer).await?;
         let outcome = self.repairs.judge(&mut transfer).await?;
         Ok(self.complete(outcome, self.restoration.count_staged(&mut transfer).await?))
     }
 
-    pub(crate) async fn apply(&mut self, rescue: &Rescue<'_, impl Host>) -> Result<Outcome> {
+    pub(crate) async fn apply(&mut self, restore: &LogicalRestore<'_, impl Host>) -> Result<Outcome> {
         if let Some(wanted) = self.find_wanted() {
-            return self.restore_database(rescue, &wanted).await;
+            return self.restore_database(restore, &wanted).await;
         }
-        let _watchdog = rescue.start_watchdog()?;
-        let mut transfer = Transfer::begin(rescue, &self.origin, self.database()).await?;
+        let _watchdog = restore.start_watchdog()?;
+        let mut transfer = Transfer::begin(restore, &self.origin, self.database()).await?;
         self.stage(&mut transfer).await?;
         let created = self.restoration.create_tables(&mut transfer).await?;
         let mut outcome = self.repairs.apply(&mut transfer).await?;
@@ -257,17 +261,21 @@ impl Undo {
         transfer.into.commit().await.map(|()| outcome)
     }
 
-    async fn restore_database(&mut self, rescue: &Rescue<'_, impl Host>, wanted: &WantedDatabase) -> Result<Outcome> {
-        let (report, is_attached) = match load::find(rescue.into, wanted).await? {
+    async fn restore_database(
+        &mut self,
+        restore: &LogicalRestore<'_, impl Host>,
+        wanted: &WantedDatabase,
+    ) -> Result<Outcome> {
+        let (report, is_attached) = match load::find(restore.into, wanted).await? {
             Some(report) => (report, true),
             // The plan has shown the preflight's findings.
-            None => (load::start(rescue, wanted, LoadPreflight::default(), self.leniency).await?, false),
+            None => (load::start(restore, wanted, LoadPreflight::default(), self.overrides).await?, false),
         };
-        let mut report = load::follow(rescue.into, report, (self.leniency, is_attached), rescue.progress).await?;
+        let mut report = load::follow(restore.into, report, (self.overrides, is_attached), restore.progress).await?;
         self.notes.append(&mut report.notes);
         let left = std::mem::take(&mut report.left);
         let mut outcome = self.complete(Outcome { left, ..Outcome::default() }, report.tables.clone());
-        open_loaded(rescue, &mut report, self.database(), &self.list_marks(&outcome)).await?;
+        open_loaded(restore, &mut report, self.database(), &self.list_marks(&outcome)).await?;
         outcome.left.append(&mut report.left);
         Ok(outcome)
     }

@@ -6,7 +6,7 @@ use super::drops::{OF_EXTENSION, UNLOGGED, describe_loss};
 use crate::{
     error::Result,
     exec::Server,
-    verbs::look::rescue::{Rescue, ask, indexes::await_indexes},
+    verbs::look::logical_restore::{LogicalRestore, ask, indexes::await_indexes},
 };
 
 #[derive(Clone, Debug, Default)]
@@ -36,9 +36,9 @@ struct Found {
 }
 
 impl LoadPreflight {
-    pub(crate) async fn observe(rescue: &Rescue<'_, impl Server>, database: &str) -> Result<Self> {
-        await_indexes(rescue.from, database, rescue.progress).await?;
-        let found: Found = ask(rescue.from, database, include_str!("preflight.sql"), &[]).await?;
+    pub(crate) async fn observe(restore: &LogicalRestore<'_, impl Server>, database: &str) -> Result<Self> {
+        await_indexes(restore.from, database, restore.progress).await?;
+        let found: Found = ask(restore.from, database, include_str!("preflight.sql"), &[]).await?;
         let unlogged = found.unlogged.iter().map(|table| describe_loss(table, UNLOGGED));
         let of_extensions = found.of_extensions.iter().map(|table| describe_loss(table, OF_EXTENSION));
         let subscriptions =

@@ -12,7 +12,7 @@ use crate::{
     entry_id::{EntrySpan, Position},
     error::{Error, Result},
     exec::Server,
-    verbs::look::{accident::Accident, loss::Loss, rescue::ask},
+    verbs::look::{accident::Accident, logical_restore::ask, loss::Loss},
 };
 
 /// A row of `pgherd_undos`, which `sql/journal.sql` creates.

@@ -13,8 +13,8 @@ use crate::{
     verbs::look::{
         accident::Accident,
         count_rows,
+        logical_restore::{catalog::Catalog, restore::Sequence, tables::Table},
         loss::{Kind, Loss},
-        rescue::{catalog::Catalog, restore::Sequence, tables::Table},
     },
 };
 

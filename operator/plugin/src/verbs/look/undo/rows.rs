@@ -18,7 +18,7 @@ use crate::{
     error::{Error, Result},
     verbs::look::{
         join_names,
-        rescue::{restore::require_unpublished, tables::Table, transaction::Transaction, transfer::Transfer},
+        logical_restore::{restore::require_unpublished, tables::Table, transaction::Transaction, transfer::Transfer},
     },
 };
 

@@ -22,7 +22,7 @@ use crate::{
     session::Session,
     verbs::look::{
         confirm, count_rows, join_names,
-        rescue::{Rescue, list_databases, transaction::Transaction},
+        logical_restore::{LogicalRestore, list_databases, transaction::Transaction},
     },
     wait,
 };
@@ -95,9 +95,9 @@ impl TakeBack {
 
     /// Returns what it has done to each table.
     pub(crate) async fn apply(&self, server: &impl Server) -> Result<Vec<(String, Counts)>> {
-        let rescue = Rescue::new(PREFIX, server, server, &|_| Ok(()));
-        let _watchdog = rescue.start_watchdog()?;
-        let mut into = Transaction::begin(server, &rescue.name_connection(&self.database)).await?;
+        let restore = LogicalRestore::new(PREFIX, server, server, &|_| Ok(()));
+        let _watchdog = restore.start_watchdog()?;
+        let mut into = Transaction::begin(server, &restore.name_connection(&self.database)).await?;
         into.execute(FOR_CLUSTER).await?;
         into.execute(include_str!("sql/take_back.sql")).await?;
         into.limit_idle_time().await?;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::verbs::look::{
     accident::Accident,
+    logical_restore::{catalog::Catalog, tables::Table},
     loss::Kind,
-    rescue::{catalog::Catalog, tables::Table},
 };
 
 /// A sentence for each such table that still exists.

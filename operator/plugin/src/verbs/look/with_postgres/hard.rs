@@ -1,10 +1,10 @@
-//! The set of hard databases comes back equal by a set-back, and by the undo of a drop.
+//! The set of hard databases comes back equal by a database restore, and by the undo of a drop.
 
 use pgherd_test_kit::hard::{self, Case, Description, Way};
 
 use super::{
+    database_restores::{build_restore, database_restore, open_look},
     postgres::Postgres,
-    set_backs::{build_rescue, open_look, set_back},
     site::Site,
 };
 use crate::{
@@ -17,15 +17,15 @@ const SLOW: &str = "many_tables";
 
 /// Returns all that the user was told.
 async fn bring_back(way: Way, site: &Site, look: &Postgres, case: &Case) -> Result<String> {
-    if way == Way::SetBack {
-        let report = set_back(site, look, &case.database).await?.report;
+    if way == Way::DatabaseRestore {
+        let report = restore_database(site, look, &case.database).await?.report;
         return Ok([report.left, report.notes].concat().join(" "));
     }
     let drop = site.list(u64::MAX, None).await.remove(0);
     let scene = super::scene::Scene::without_copy(site, drop.id);
-    let (rescue, accident) = (build_rescue(site, look), scene.find_accident().await);
-    let mut undo = Undo::prepare(&rescue, &accident, false).await?;
-    let outcome = undo.apply(&rescue).await?;
+    let (restore, accident) = (build_restore(site, look), scene.find_accident().await);
+    let mut undo = Undo::prepare(&restore, &accident, false).await?;
+    let outcome = undo.apply(&restore).await?;
     Ok([outcome.left, undo.notes].concat().join(" "))
 }
 
@@ -76,8 +76,8 @@ async fn check_all(way: Way, is_wanted: fn(&Case) -> bool) {
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn each_hard_database_is_equal_after_a_set_back() {
-    check_all(Way::SetBack, |case| case.name != SLOW).await;
+async fn each_hard_database_is_equal_after_its_restore() {
+    check_all(Way::DatabaseRestore, |case| case.name != SLOW).await;
 }
 
 #[tokio::test]
@@ -88,6 +88,6 @@ async fn slow_each_hard_database_is_equal_after_the_undo_of_its_drop() {
 
 #[tokio::test]
 #[ignore = "slow"]
-async fn slow_more_tables_than_the_primary_has_locks_for_are_set_back() {
-    check_all(Way::SetBack, |case| case.name == SLOW).await;
+async fn slow_more_tables_than_the_primary_has_locks_for_are_restored() {
+    check_all(Way::DatabaseRestore, |case| case.name == SLOW).await;
 }

@@ -7,29 +7,31 @@ use pgherd_loader::{
 use pgherd_test_kit::wait_until;
 
 use super::{
-    pod::{close_door, describe_site, set_free_mib},
+    database_restores::{
+        DATABASES, assert_refused, build_restore, database_restore, open_look, restore_database_with, wanted,
+    },
+    pod::{close_endpoint, describe_site, set_free_mib},
     postgres::Postgres,
-    set_backs::{DATABASES, assert_refused, build_rescue, open_look, set_back, set_back_with, wanted},
     site::{Shop, Site},
     takes::take,
 };
 use crate::{
-    cli::Leniency,
+    cli::Overrides,
     verbs::look::{
-        rescue::host::Host,
+        logical_restore::host::Host,
         undo::{load, preflight::LoadPreflight},
     },
 };
 
-const PARTLY: Leniency = Leniency { partly: true, accept_differences: false };
-const ACCEPTING: Leniency = Leniency { partly: false, accept_differences: true };
+const PARTLY: Overrides = Overrides { partly: true, accept_differences: false };
+const ACCEPTING: Overrides = Overrides { partly: false, accept_differences: true };
 /// A load waits with this much free room, and ends with that much.
 const SCARCE_MIB: u64 = 900;
 const FULL_MIB: u64 = 400;
 const VISITS: &str = "SET ROLE app; CREATE TABLE visits AS SELECT generate_series(1, 100) AS id;";
 
 async fn begin(site: &Site, look: &Postgres) -> Report {
-    load::start(&build_rescue(site, look), &wanted("shop"), LoadPreflight::default(), Leniency::default())
+    load::start(&build_restore(site, look), &wanted("shop"), LoadPreflight::default(), Overrides::default())
         .await
         .unwrap()
 }
@@ -66,7 +68,7 @@ async fn a_load_waits_for_room_without_the_plugin_and_only_the_same_command_swap
     );
     look.await_answer(IS_BEING_READ, "f").await;
     assert_eq!(site.live.run("SELECT count(*) FROM visits").await, "0");
-    assert_eq!(set_back(&site, &look, "shop").await.unwrap().report.name, name);
+    assert_eq!(restore_database(&site, &look, "shop").await.unwrap().report.name, name);
     assert_eq!(site.live.run("SELECT count(*) FROM visits").await, "100");
 }
 
@@ -111,7 +113,7 @@ async fn what_cannot_be_loaded_is_named_before_any_row_is_copied_and_can_be_left
     let rows_read = "SELECT coalesce(sum(seq_tup_read), 0) FROM pg_stat_user_tables";
     let missing = "SELECT string_agg(rolname, ' ') FROM pg_roles WHERE rolname IN ('clerk', 'former')";
 
-    let refusal = set_back(&site, &look, "shop").await.err().unwrap().to_string();
+    let refusal = restore_database(&site, &look, "shop").await.err().unwrap().to_string();
     for words in [
         "role clerk no longer",
         "role former no longer",
@@ -127,7 +129,7 @@ async fn what_cannot_be_loaded_is_named_before_any_row_is_copied_and_can_be_left
         ["0", "", "postgres shop"]
     );
 
-    let left = set_back_with(&site, &look, "shop", PARTLY).await.unwrap().report.left;
+    let left = restore_database_with(&site, &look, "shop", PARTLY).await.unwrap().report.left;
     assert_eq!((left.len(), site.live.sql(missing)), (3, "former".to_owned()), "{left:?}");
     assert_eq!(site.live.run("SELECT count(*), to_regclass('dependent') FROM visits").await, "100|");
     look.await_answer(&format!("SELECT NOT ({IS_BEING_READ})"), "t").await;
@@ -151,7 +153,7 @@ async fn a_difference_stops_the_swap_until_a_later_command_accepts_it() {
     let site = Site::with(&format!("{VISITS} {script}")).await;
     let look = open_look(&site).await;
     site.live.run("DELETE FROM visits").await;
-    let refusal = set_back_with(&site, &look, "shop", ACCEPTING).await.err().unwrap().to_string();
+    let refusal = restore_database_with(&site, &look, "shop", ACCEPTING).await.err().unwrap().to_string();
     let differences = [
         "The table public.visits has other rows",
         "The generated columns of public.prices",
@@ -160,9 +162,12 @@ async fn a_difference_stops_the_swap_until_a_later_command_accepts_it() {
         "differs from the copy in the table public.visits",
     ];
     assert!(differences.iter().all(|words| refusal.contains(words)), "{refusal}");
-    assert_refused(set_back_with(&site, &look, "shop", PARTLY).await, "--accept-differences");
+    assert_refused(restore_database_with(&site, &look, "shop", PARTLY).await, "--accept-differences");
     assert_eq!(site.live.run("SELECT count(*) FROM visits").await, "0");
-    assert_eq!(set_back_with(&site, &look, "shop", ACCEPTING).await.unwrap().report.left.len(), differences.len());
+    assert_eq!(
+        restore_database_with(&site, &look, "shop", ACCEPTING).await.unwrap().report.left.len(),
+        differences.len()
+    );
     assert_eq!(site.live.run("SELECT count(*) FROM visits").await, "100");
 }
 
@@ -187,7 +192,7 @@ async fn an_undo_and_a_take_use_no_cast_and_let_owners_functions_call_each_other
     }
     let look = open_look(&site).await;
     take(&site, &look, "files").await;
-    close_door(&look);
+    close_endpoint(&look);
     take(&site, &look, "files").await;
     let rows = async |table: &str| site.live.run(&format!("TABLE {table} ORDER BY 1")).await;
     assert_eq!(

@@ -15,7 +15,7 @@ use super::postgres::{Postgres, major_version};
 use crate::{
     error::{Error, Result},
     exec::Server,
-    verbs::look::rescue::host::{Door, Host},
+    verbs::look::logical_restore::host::{CopyEndpoint, Host},
 };
 
 /// The size of the volume that loads see.
@@ -41,10 +41,10 @@ impl Host for Postgres {
         self.sockets.display().to_string()
     }
 
-    async fn find_door(&self) -> Result<Option<Door>> {
+    async fn find_endpoint(&self) -> Result<Option<CopyEndpoint>> {
         let (host, group) = ("127.0.0.1".to_owned(), format!("{READERS_PREFIX}test"));
-        let door = Door { host, port: self.port, is_encrypted: false, group, rule: String::new() };
-        Ok((!self.sockets.join("closed").exists()).then_some(door))
+        let endpoint = CopyEndpoint { host, port: self.port, is_encrypted: false, group, rule: String::new() };
+        Ok((!self.sockets.join("closed").exists()).then_some(endpoint))
     }
 
     async fn ask_loader(&self, request: &Request) -> Result<Option<Vec<Report>>> {
@@ -81,6 +81,6 @@ pub(super) fn set_free_mib(server: &Postgres, free: u64) {
 }
 
 /// The server no longer admits readers, like a copy that `restore` has made.
-pub(super) fn close_door(server: &Postgres) {
+pub(super) fn close_endpoint(server: &Postgres) {
     fs::write(server.sockets.join("closed"), "").unwrap();
 }

@@ -10,7 +10,7 @@ use crate::{
     verbs::look::{
         accident::Accident,
         evidence::Coverage,
-        rescue::Rescue,
+        logical_restore::LogicalRestore,
         undo::{
             PREFIX,
             plan::{Outcome, Undo},
@@ -92,12 +92,12 @@ impl<'a> Scene<'a> {
         let accident = self.with_neighbours(flags.neighbours).await;
         let (look, later) = &mut *self.copies.lock().await;
         let look = self.restore(look, "look", accident.start.position).await;
-        let mut rescue = Rescue::new(PREFIX, look, &self.site.live, &|_| Ok(()));
+        let mut restore = LogicalRestore::new(PREFIX, look, &self.site.live, &|_| Ok(()));
         if needs_later_copy(&accident, flags.merge) {
-            rescue.later = Some(self.restore(later, "later", accident.find_end().unwrap().position).await);
+            restore.later = Some(self.restore(later, "later", accident.find_end().unwrap().position).await);
         }
-        let mut undo = Undo::prepare(&rescue, &accident, flags.merge).await?;
-        let outcome = if flags.dry_run { undo.dry_run(&rescue).await } else { undo.apply(&rescue).await }?;
+        let mut undo = Undo::prepare(&restore, &accident, flags.merge).await?;
+        let outcome = if flags.dry_run { undo.dry_run(&restore).await } else { undo.apply(&restore).await }?;
         Ok((undo, outcome))
     }
 

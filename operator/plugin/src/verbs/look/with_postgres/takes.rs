@@ -8,13 +8,13 @@ use super::{
 };
 use crate::{
     objects::tests::typed,
-    verbs::look::{rescue::Rescue, take::Take},
+    verbs::look::{logical_restore::LogicalRestore, take::Take},
 };
 
 pub(super) async fn take(site: &Site, look: &Postgres, table: &str) -> (Take, i64) {
-    let rescue = Rescue::new("pgherd_take_", look, &site.live, &|_| Ok(()));
-    let mut take = Take::prepare(&rescue, typed(&Value::Null), table, Some("shop")).await.unwrap();
-    let rows = take.apply(&rescue).await.unwrap_or_else(|error| panic!("{table}: {error}"));
+    let restore = LogicalRestore::new("pgherd_take_", look, &site.live, &|_| Ok(()));
+    let mut take = Take::prepare(&restore, typed(&Value::Null), table, Some("shop")).await.unwrap();
+    let rows = take.apply(&restore).await.unwrap_or_else(|error| panic!("{table}: {error}"));
     (take, rows)
 }
 

@@ -36,7 +36,7 @@ use crate::{
 pub(super) type Progress<'a> = &'a dyn Fn(&str) -> Result<()>;
 
 /// The servers of one take or undo.
-pub(super) struct Rescue<'a, S> {
+pub(super) struct LogicalRestore<'a, S> {
     /// The restored copy.
     pub from: &'a S,
     /// A second copy, from right after the accident. Only some undos need it.
@@ -44,11 +44,11 @@ pub(super) struct Rescue<'a, S> {
     /// The primary of the running cluster.
     pub into: &'a S,
     pub progress: Progress<'a>,
-    /// The `application_name` of its sessions, which no other rescue has. It needs no quotes in SQL.
+    /// The `application_name` of its sessions, which no other logical restore has. It needs no quotes in SQL.
     pub name: String,
 }
 
-impl<'a, S: Server> Rescue<'a, S> {
+impl<'a, S: Server> LogicalRestore<'a, S> {
     pub(super) fn new(prefix: &str, from: &'a S, into: &'a S, progress: Progress<'a>) -> Self {
         Self { from, later: None, into, progress, name: format!("{prefix}{}", Timestamp::now().as_microsecond()) }
     }
@@ -64,7 +64,7 @@ impl<'a, S: Server> Rescue<'a, S> {
     }
 
     /// A long statement would go on with its locks after the user has pressed Ctrl-C. This psql waits for the end of its input, which
-    /// comes however the plugin ends. It then ends this rescue's sessions in the running cluster.
+    /// comes however the plugin ends. It then ends this logical restore's sessions in the running cluster.
     pub(super) fn start_watchdog(&self) -> Result<Child> {
         let end = format!(
             "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE application_name = '{}'",

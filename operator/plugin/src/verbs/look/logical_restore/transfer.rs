@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use pgherd_loader::protocol::CopyLogin;
 
 use super::{
-    Progress, Rescue,
+    LogicalRestore, Progress,
     host::Host,
     link::{Pipe, open_login},
     tables::Table,
@@ -44,25 +44,25 @@ pub(crate) struct Route<'a> {
 
 impl<'a> Transfer<'a> {
     pub(crate) async fn begin(
-        rescue: &Rescue<'a, impl Host>,
+        restore: &LogicalRestore<'a, impl Host>,
         from_database: &str,
         into_database: &str,
     ) -> Result<Self> {
-        let (source, target) = (rescue.name_connection(from_database), rescue.name_connection(into_database));
-        let copies = Vec::from_iter([rescue.from].into_iter().chain(rescue.later));
-        let logins = open_logins(rescue.into, &copies).await?;
+        let (source, target) = (restore.name_connection(from_database), restore.name_connection(into_database));
+        let copies = Vec::from_iter([restore.from].into_iter().chain(restore.later));
+        let logins = open_logins(restore.into, &copies).await?;
         let pipe =
-            if logins.is_empty() { None } else { Some(Pipe::open(rescue.into, &Vec::from_iter(&logins)).await?) };
+            if logins.is_empty() { None } else { Some(Pipe::open(restore.into, &Vec::from_iter(&logins)).await?) };
         let begin = async |number: usize| match pipe.as_ref().zip(logins.get(number)) {
             Some((pipe, login)) => {
                 let connection = format!("{source} {}", pipe.render_login(login));
-                Ok(Transaction::begin(rescue.into, &connection).await?.named(copies[number].name()))
+                Ok(Transaction::begin(restore.into, &connection).await?.named(copies[number].name()))
             }
             None => Transaction::begin(copies[number], &source).await,
         };
-        let (from, into) = tokio::try_join!(begin(0), Transaction::begin(rescue.into, &target))?;
-        let later = if rescue.later.is_some() { Some(begin(1).await?) } else { None };
-        Ok(Self { from, later, into, route: Route { pipe, progress: rescue.progress }, progress: rescue.progress })
+        let (from, into) = tokio::try_join!(begin(0), Transaction::begin(restore.into, &target))?;
+        let later = if restore.later.is_some() { Some(begin(1).await?) } else { None };
+        Ok(Self { from, later, into, route: Route { pipe, progress: restore.progress }, progress: restore.progress })
     }
 
     /// Copies all rows of the copy's table `origin` into a stage for `table`. That locks none of the users' tables.

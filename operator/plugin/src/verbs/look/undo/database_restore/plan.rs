@@ -1,21 +1,21 @@
-//! Plans how one database is set back. It knows nothing of Kubernetes, and changes nothing.
+//! Plans how one database is restored. It knows nothing of Kubernetes, and changes nothing.
 
 use super::present::{self, Present};
 use crate::{
     error::{Error, Result},
     exec::Server,
-    verbs::look::{rescue::Rescue, undo::preflight::LoadPreflight},
+    verbs::look::{logical_restore::LogicalRestore, undo::preflight::LoadPreflight},
 };
 
 /// Refuses a database that the copy does not have.
-pub(crate) async fn check_past(rescue: &Rescue<'_, impl Server>, present: &Present) -> Result<LoadPreflight> {
+pub(crate) async fn check_past(restore: &LogicalRestore<'_, impl Server>, present: &Present) -> Result<LoadPreflight> {
     let database = &present.name;
-    let then = present::take_open(present::list_all(rescue.from).await?, database).map_err(|others| {
+    let then = present::take_open(present::list_all(restore.from).await?, database).map_err(|others| {
         Error::Refused(format!(
             "no database {database} accepted connections at that moment. The cluster had {others}. Give another time with --to."
         ))
     })?;
-    let mut preflight = LoadPreflight::observe(rescue, database).await?;
+    let mut preflight = LoadPreflight::observe(restore, database).await?;
     let note = format!("The owner, grants or settings of {database} have changed since, and go back too.");
     preflight.notes.extend((then.properties != present.properties).then_some(note));
     Ok(preflight)

@@ -21,7 +21,7 @@ const COUNT: &str = "SELECT count(*) FROM visits";
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn one_database_goes_back_behind_a_pooler() -> Result<()> {
-    in_namespace("e2e-set-back", async |client, namespace| {
+    in_namespace("e2e-database-restore", async |client, namespace| {
         let spec = manifests::backup_to_store() + "  pooler: {mode: Transaction}\n";
         apply(namespace, &manifests::cluster_accepting_pooler_flaw("c", 2, &spec)).await?;
         let edit = Plugin::with_role(namespace, "edit").await?;
@@ -45,7 +45,7 @@ async fn one_database_goes_back_behind_a_pooler() -> Result<()> {
         let clusters = kubectl(namespace, &["get", "pgc", "-o=jsonpath={..metadata.name}"]).await?;
         claim(clusters == "c", || format!("calls that change nothing have left the clusters {clusters}"))?;
 
-        let set_back = async {
+        let restore_database = async {
             let readers = "SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
             until("a session on the replica", TIMEOUT, async || {
                 let number = psql(namespace, replica, "postgres", readers).await?;
@@ -59,7 +59,7 @@ async fn one_database_goes_back_behind_a_pooler() -> Result<()> {
             let error = error.ok_or("the session on the replica has stayed")?.to_string();
             claim(error.contains("administrator command"), || error.clone())
         };
-        tokio::try_join!(set_back, read)?;
+        tokio::try_join!(restore_database, read)?;
 
         await_pooled(namespace, COUNT, "100").await?;
         let is_new = ask_pooler(namespace, "INSERT INTO visits DEFAULT VALUES RETURNING id > 100").await?;
@@ -67,7 +67,7 @@ async fn one_database_goes_back_behind_a_pooler() -> Result<()> {
         let kept = psql(namespace, &primary, "app_replaced", COUNT).await?;
         claim(kept == "200", || format!("the replaced database has {kept} rows"))?;
         psql(namespace, &primary, "other", "SELECT").await?;
-        edit.expect("history c", 0, "The database app was set back to").await?;
+        edit.expect("history c", 0, "The database app was restored to").await?;
         edit.expect(&format!("{restore} app --confirm c -o json"), 0, r#""replaced": "app_replaced_2""#).await
     })
     .await
@@ -91,7 +91,7 @@ const NARROW: &str = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, me
 #[tokio::test]
 #[ignore = "needs a Kubernetes: make e2e"]
 async fn a_load_outlives_the_plugin_but_not_ctrl_c_or_its_pod_and_declarations_follow_the_swap() -> Result<()> {
-    in_namespace("e2e-set-back-alone", async |client, namespace| {
+    in_namespace("e2e-database-restore-alone", async |client, namespace| {
         apply(namespace, &manifests::cluster("c", 2, &manifests::backup_to_store())).await?;
         let (edit, cluster) = (Plugin::with_role(namespace, "edit").await?, Cluster::new(client, namespace, "c"));
         cluster.wait_ready(2).await?;

@@ -31,7 +31,7 @@ impl Transaction {
         Ok(transaction)
     }
 
-    /// This one does not wait for another rescue in the same database. It has no functions to call.
+    /// This one does not wait for another logical restore in the same database. It has no functions to call.
     pub(crate) async fn begin_without_sandbox(server: &impl Server, connection: &str) -> Result<Self> {
         let program = ["psql", "-qAtX", "--set=ON_ERROR_STOP=1", "--set=SHOW_CONTEXT=never", "-d", connection];
         let mut psql = server.start(&program, Some(Stdio::piped()))?;

@@ -12,7 +12,7 @@ use crate::{
     exec::Server,
     verbs::look::{
         join_names,
-        rescue::{ask, transaction::Transaction},
+        logical_restore::{ask, transaction::Transaction},
         undo::database::name_beside,
     },
 };
@@ -50,7 +50,7 @@ pub(super) fn take_open(mut databases: BTreeMap<String, Listed>, name: &str) -> 
 pub(crate) fn refuse_reserved(database: &str) -> Result<()> {
     if is_reserved_database(database) {
         return Err(Error::Refused(format!(
-            "--database {database:?} is no database of an application. Name another one, or set the whole cluster back with --in-place."
+            "--database {database:?} is no database of an application. Name another one, or restore the whole cluster with --in-place."
         )));
     }
     Ok(())

@@ -20,7 +20,7 @@ pub(crate) struct PublicSchema {
     pub owner: String,
 }
 
-/// The SQL functions of a rescue get it as their `source`.
+/// The SQL functions of a logical restore get it as their `source`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Table {

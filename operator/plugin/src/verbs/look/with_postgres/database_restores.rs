@@ -11,18 +11,19 @@ use super::{
     site::{Shop, Site},
 };
 use crate::{
-    cli::Leniency,
+    cli::Overrides,
     error::{Error, Result},
     exec::Server,
     verbs::look::{
-        rescue::Rescue,
+        logical_restore::LogicalRestore,
         undo::{
-            PREFIX, load,
-            set_back::{
+            PREFIX,
+            database_restore::{
                 plan::check_past,
                 present::Present,
                 swap::{end_replica_sessions, swap_names},
             },
+            load,
         },
     },
 };
@@ -41,8 +42,8 @@ pub(super) async fn open_look(site: &Site) -> Postgres {
     site.open_look(&lsn).await
 }
 
-pub(super) fn build_rescue<'a>(site: &'a Site, look: &'a Postgres) -> Rescue<'a, Postgres> {
-    Rescue::new(PREFIX, look, &site.live, &|_| Ok(()))
+pub(super) fn build_restore<'a>(site: &'a Site, look: &'a Postgres) -> LogicalRestore<'a, Postgres> {
+    LogicalRestore::new(PREFIX, look, &site.live, &|_| Ok(()))
 }
 
 /// A database that is loaded and proven.
@@ -56,23 +57,35 @@ pub(super) fn wanted(database: &str) -> WantedDatabase {
 }
 
 /// Begins a load, or attaches to it.
-pub(super) async fn load(rescue: &Rescue<'_, Postgres>, database: &str, leniency: Leniency) -> Result<Loaded> {
-    let (present, wanted) = (Present::inspect(rescue.into, database).await?, wanted(database));
-    let (report, is_attached) = match load::find(rescue.into, &wanted).await? {
+pub(super) async fn load(
+    restore: &LogicalRestore<'_, Postgres>,
+    database: &str,
+    overrides: Overrides,
+) -> Result<Loaded> {
+    let (present, wanted) = (Present::inspect(restore.into, database).await?, wanted(database));
+    let (report, is_attached) = match load::find(restore.into, &wanted).await? {
         Some(report) => (report, true),
-        None => (load::start(rescue, &wanted, check_past(rescue, &present).await?, leniency).await?, false),
+        None => (load::start(restore, &wanted, check_past(restore, &present).await?, overrides).await?, false),
     };
-    Ok(Loaded { present, report: load::follow(rescue.into, report, (leniency, is_attached), rescue.progress).await? })
+    Ok(Loaded {
+        present,
+        report: load::follow(restore.into, report, (overrides, is_attached), restore.progress).await?,
+    })
 }
 
-pub(super) async fn set_back_with(site: &Site, look: &Postgres, database: &str, leniency: Leniency) -> Result<Loaded> {
-    let rescue = build_rescue(site, look);
-    let mut loaded = load(&rescue, database, leniency).await?;
-    swap_names(&rescue, &mut loaded.report, &loaded.present).await.map(|_| loaded)
+pub(super) async fn restore_database_with(
+    site: &Site,
+    look: &Postgres,
+    database: &str,
+    overrides: Overrides,
+) -> Result<Loaded> {
+    let restore = build_restore(site, look);
+    let mut loaded = load(&restore, database, overrides).await?;
+    swap_names(&restore, &mut loaded.report, &loaded.present).await.map(|_| loaded)
 }
 
-pub(super) async fn set_back(site: &Site, look: &Postgres, database: &str) -> Result<Loaded> {
-    set_back_with(site, look, database, Leniency::default()).await
+pub(super) async fn restore_database(site: &Site, look: &Postgres, database: &str) -> Result<Loaded> {
+    restore_database_with(site, look, database, Overrides::default()).await
 }
 
 /// An idle session in `shop`, as a pooler keeps one.
@@ -114,7 +127,7 @@ async fn a_database_goes_back_while_its_clients_keep_connecting() {
     let sleepers = "SELECT string_agg(datname, ' ') FROM pg_stat_activity WHERE wait_event = 'PgSleep'";
     site.live.await_answer(sleepers, "shop shop shop shop").await;
 
-    let plan = set_back(&site, &look, "shop").await.unwrap();
+    let plan = restore_database(&site, &look, "shop").await.unwrap();
     site.live.dump().assert_same(&before, "the new database");
     assert_eq!(plan.report.left, [""; 0]);
     assert!(
@@ -137,7 +150,7 @@ async fn the_sessions_of_a_replica_end_once_it_has_the_new_names() {
     let replica = start_replica(&site.live, folder.path());
     let _reader = hold_session(&replica).await;
     replica.sql("SELECT pg_wal_replay_pause()");
-    let plan = set_back(&site, &look, "shop").await.unwrap();
+    let plan = restore_database(&site, &look, "shop").await.unwrap();
     let resume = async {
         replica.await_answer("SELECT count(*) FROM pg_stat_activity WHERE wait_event = 'PgSleep'", "1").await;
         await_held_sessions(&replica, "1").await;
@@ -174,9 +187,9 @@ async fn an_index_that_the_copy_has_yet_to_rebuild_is_awaited_and_one_that_a_use
         }
         Ok(())
     };
-    let rescue = Rescue::new(PREFIX, &look, &site.live, &rebuild_when_awaited);
-    let mut loaded = load(&rescue, "shop", Leniency::default()).await.unwrap();
-    swap_names(&rescue, &mut loaded.report, &loaded.present).await.unwrap();
+    let restore = LogicalRestore::new(PREFIX, &look, &site.live, &rebuild_when_awaited);
+    let mut loaded = load(&restore, "shop", Overrides::default()).await.unwrap();
+    swap_names(&restore, &mut loaded.report, &loaded.present).await.unwrap();
     assert!(loaded.report.notes.concat().contains("don't come back: public.abandoned."), "{:?}", loaded.report.notes);
     assert_eq!(
         site.live.run("SELECT indexrelid::regclass FROM pg_index WHERE indrelid = 'visits'::regclass").await,
@@ -205,11 +218,11 @@ async fn what_is_bound_to_the_database_is_refused_before_the_load_and_before_a_s
         ),
         ("BEGIN; PREPARE TRANSACTION 'open'", "COMMIT PREPARED 'open'", "has prepared transactions"),
     ] {
-        let rescue = build_rescue(&site, &look);
-        let mut loaded = load(&rescue, "shop", Leniency::default()).await.unwrap();
+        let restore = build_restore(&site, &look);
+        let mut loaded = load(&restore, "shop", Overrides::default()).await.unwrap();
         site.live.run(create).await;
         assert_refused(Present::inspect(&site.live, "shop").await, words);
-        assert_refused(swap_names(&rescue, &mut loaded.report, &loaded.present).await, words);
+        assert_refused(swap_names(&restore, &mut loaded.report, &loaded.present).await, words);
         site.live.run(remove).await;
         load::end(&site.live, None).await.unwrap();
         site.live.await_answer(DATABASES, "postgres shop").await;
@@ -224,7 +237,7 @@ async fn what_is_bound_to_the_database_is_refused_before_the_load_and_before_a_s
         ("shpo", "The cluster has shop, young."),
         ("young", "at that moment. The cluster had shop."),
     ] {
-        assert_refused(set_back(&site, &look, database).await, words);
+        assert_refused(restore_database(&site, &look, database).await, words);
     }
 }
 
@@ -242,15 +255,15 @@ async fn after_an_error_or_an_interruption_the_old_database_is_whole_and_open() 
     };
 
     // The user declines after the load.
-    let rescue = build_rescue(&site, &look);
-    load(&rescue, "shop", Leniency::default()).await.unwrap();
+    let restore = build_restore(&site, &look);
+    load(&restore, "shop", Overrides::default()).await.unwrap();
     assert_unchanged().await;
 
     // This lock holds the swap up after its first rename.
     site.live.sql("BEGIN; COMMENT ON DATABASE shop IS 'locked'; PREPARE TRANSACTION 'locker'");
     let waiting = "SELECT count(*) FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%RENAME TO%'";
     tokio::select! {
-        ended = set_back(&site, &look, "shop") => panic!("the swap did not wait: {:?}", ended.err()),
+        ended = restore_database(&site, &look, "shop") => panic!("the swap did not wait: {:?}", ended.err()),
         () = site.live.await_answer(waiting, "1") => {}
     }
     assert_unchanged().await;
@@ -258,14 +271,14 @@ async fn after_an_error_or_an_interruption_the_old_database_is_whole_and_open() 
 
     site.live.run("DROP OWNED BY clerk; DROP ROLE clerk").await;
     let _pooler = hold_session(&site.live).await;
-    let error = set_back(&site, &look, "shop").await.err().unwrap().to_string();
+    let error = restore_database(&site, &look, "shop").await.err().unwrap().to_string();
     assert!(error.contains("The role clerk no longer exists"), "{error}");
     assert_unchanged().await;
     await_held_sessions(&site.live, "1").await;
 
     // With the later row, the view can't be filled.
     drop(look);
-    let error = set_back(&site, &open_look(&site).await, "shop").await.err().unwrap().to_string();
+    let error = restore_database(&site, &open_look(&site).await, "shop").await.err().unwrap().to_string();
     assert!(error.contains("division by zero"), "{error}");
     assert_unchanged().await;
 }
@@ -288,7 +301,7 @@ async fn a_database_with_odd_names_keeps_its_owner_and_stays_closed_to_tenants()
     );
     realistic::psql(&clients, name, &close).await.unwrap();
 
-    let plan = set_back(&site, &look, name).await.unwrap();
+    let plan = restore_database(&site, &look, name).await.unwrap();
     assert_eq!(
         plan.report.left,
         ["The rows that were written to public.cache don't come back, because it is unlogged."]
@@ -308,7 +321,7 @@ async fn slow_the_realistic_fixture_goes_back_and_no_superuser_runs_its_code() {
     realistic::load(&clients).await.unwrap();
     let (before, look) = (Contents::read(&clients, &[]).await.unwrap(), open_look(&site).await);
     site.live.run("DELETE FROM sales.payment; DROP TABLE attachment; ALTER DATABASE shop RESET timezone").await;
-    set_back(&site, &look, "shop").await.unwrap();
+    restore_database(&site, &look, "shop").await.unwrap();
     assert_eq!(before.compare(&Contents::read(&clients, &["shop_replaced"]).await.unwrap()), [""; 0]);
     assert_eq!(realistic::list_superuser_runs(&clients).await.unwrap(), [""; 0]);
 }

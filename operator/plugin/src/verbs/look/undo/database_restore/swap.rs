@@ -1,4 +1,4 @@
-//! Gives a loaded database its name. A set-back also ends the sessions that would stay in the replaced one.
+//! Gives a loaded database its name. A database restore also ends the sessions that would stay in the replaced one.
 
 use pgherd_core::postgres::roles::tenants::LOCAL_GROUP;
 use pgherd_loader::protocol::Report;
@@ -9,8 +9,8 @@ use crate::{
     exec::Server,
     terminal,
     verbs::look::{
-        rescue::{
-            Rescue, ask,
+        logical_restore::{
+            LogicalRestore, ask,
             host::Host,
             sql::{quote_name, quote_text},
             transaction::Transaction,
@@ -21,9 +21,13 @@ use crate::{
 
 /// All of it happens in one transaction. The application's sessions end as late as possible, so that a failure rarely costs them.
 /// Returns their number.
-pub(crate) async fn swap_names(rescue: &Rescue<'_, impl Host>, loaded: &mut Report, present: &Present) -> Result<i64> {
-    let _watchdog = rescue.start_watchdog()?;
-    let (mut renamer, ready, oid) = (Renamer::begin(rescue).await?, format!("{}_ready", loaded.name), present.oid);
+pub(crate) async fn swap_names(
+    restore: &LogicalRestore<'_, impl Host>,
+    loaded: &mut Report,
+    present: &Present,
+) -> Result<i64> {
+    let _watchdog = restore.start_watchdog()?;
+    let (mut renamer, ready, oid) = (Renamer::begin(restore).await?, format!("{}_ready", loaded.name), present.oid);
     renamer.rename(&loaded.name, &ready).await?;
     let swap = &mut renamer.swap;
     swap.execute(&format!("ALTER DATABASE {ready} {}", loaded.opening)).await?;
@@ -43,31 +47,31 @@ pub(crate) async fn swap_names(rescue: &Rescue<'_, impl Host>, loaded: &mut Repo
     );
     swap.commit_after(&format!("ALTER DATABASE {ready} RENAME TO {}; {end_waiting}", quote_name(&present.name)))
         .await?;
-    finish(rescue, loaded, &present.name).await;
+    finish(restore, loaded, &present.name).await;
     Ok(ended)
 }
 
 /// Gives the loaded database a `name` that is free, and opens it. The same transaction writes the `marks` of an undo.
 pub(crate) async fn open_loaded(
-    rescue: &Rescue<'_, impl Host>,
+    restore: &LogicalRestore<'_, impl Host>,
     loaded: &mut Report,
     name: &str,
     marks: &[String],
 ) -> Result<()> {
-    let _watchdog = rescue.start_watchdog()?;
-    let mut renamer = Renamer::begin(rescue).await?;
+    let _watchdog = restore.start_watchdog()?;
+    let mut renamer = Renamer::begin(restore).await?;
     renamer.rename(&loaded.name, name).await?;
     renamer.swap.mark_undone(marks).await?;
     renamer.swap.commit_after(&format!("ALTER DATABASE {} {}", quote_name(name), loaded.opening)).await?;
-    finish(rescue, loaded, name).await;
+    finish(restore, loaded, name).await;
     Ok(())
 }
 
 /// Does what has to wait until the database has its `name`.
-async fn finish(rescue: &Rescue<'_, impl Host>, loaded: &mut Report, name: &str) {
-    loaded.left.extend(refresh_named_views(rescue, name).await);
+async fn finish(restore: &LogicalRestore<'_, impl Host>, loaded: &mut Report, name: &str) {
+    loaded.left.extend(refresh_named_views(restore, name).await);
     // The process of the load also ends by itself now, so a failure is only a warning.
-    if let Err(error) = load::end(rescue.into, Some(&loaded.wanted.database)).await {
+    if let Err(error) = load::end(restore.into, Some(&loaded.wanted.database)).await {
         terminal::warn(&error.to_string());
     }
 }
@@ -77,15 +81,15 @@ async fn finish(rescue: &Rescue<'_, impl Host>, loaded: &mut Report, name: &str)
 struct Renamer {
     swap: Transaction,
     /// It ends the sessions.
-    usher: Transaction,
+    terminator: Transaction,
 }
 
 impl Renamer {
-    async fn begin(rescue: &Rescue<'_, impl Server>) -> Result<Self> {
-        let connection = rescue.name_connection("postgres");
-        let begin = || Transaction::begin_without_sandbox(rescue.into, &connection);
-        let (mut swap, usher) = tokio::try_join!(begin(), begin())?;
-        swap.limit_idle_time().await.map(|()| Self { swap, usher })
+    async fn begin(restore: &LogicalRestore<'_, impl Server>) -> Result<Self> {
+        let connection = restore.name_connection("postgres");
+        let begin = || Transaction::begin_without_sandbox(restore.into, &connection);
+        let (mut swap, terminator) = tokio::try_join!(begin(), begin())?;
+        swap.limit_idle_time().await.map(|()| Self { swap, terminator })
     }
 
     /// Returns the number of sessions that it has ended.
@@ -95,7 +99,7 @@ impl Renamer {
         let pid: i64 = self.swap.ask("SELECT pg_backend_pid()").await?;
         let rename = format!("ALTER DATABASE {} RENAME TO {}", quote_name(old), quote_name(new));
         let end = format!("\\set oid {oid}\n\\set pid {pid}\n{}", include_str!("end_sessions.sql"));
-        let ((), ended) = tokio::try_join!(self.swap.execute(&rename), self.usher.ask(&end))?;
+        let ((), ended) = tokio::try_join!(self.swap.execute(&rename), self.terminator.ask(&end))?;
         Ok(ended)
     }
 }

@@ -1,4 +1,4 @@
-//! What a rescue needs of a pod besides running programs there: the way into a temporary copy, and the primary's loader.
+//! What a logical restore needs of a pod besides running programs there: the way into a temporary copy, and the primary's loader.
 
 use pgherd_core::agent_api::paths;
 use pgherd_crds::names::keys;
@@ -20,7 +20,7 @@ const UNKNOWN_COMMAND: i32 = 2;
 const RUN_LOADER: &str = r#"[ -x "$0-loader" ] && exec "$0-loader" load-database; exec "$0" load-database"#;
 
 /// Where a temporary copy admits the instances of its source.
-pub(crate) struct Door {
+pub(crate) struct CopyEndpoint {
     pub host: String,
     pub port: u16,
     pub is_encrypted: bool,
@@ -35,7 +35,7 @@ pub(crate) trait Host: Server {
     fn name_run_folder(&self) -> String;
 
     /// None for a copy that admits no readers, such as one that `restore` has made.
-    async fn find_door(&self) -> Result<Option<Door>>;
+    async fn find_endpoint(&self) -> Result<Option<CopyEndpoint>>;
 
     /// None if the pod's program has no loader.
     async fn ask_loader(&self, request: &Request) -> Result<Option<Vec<Report>>>;
@@ -46,7 +46,7 @@ impl Host for Instance<'_> {
         paths::RUN.to_owned()
     }
 
-    async fn find_door(&self) -> Result<Option<Door>> {
+    async fn find_endpoint(&self) -> Result<Option<CopyEndpoint>> {
         let pod = self.session.api.get(PODS, self.pod).await?;
         let copy = self
             .session
@@ -54,7 +54,7 @@ impl Host for Instance<'_> {
             .get(CLUSTERS, pod["metadata"]["labels"][keys::CLUSTER].as_str().unwrap_or_default())
             .await?;
         let (host, rule) = (pod.text("status.podIP").to_owned(), describe_rule(&copy));
-        Ok(find_readers(&copy).map(|group| Door {
+        Ok(find_readers(&copy).map(|group| CopyEndpoint {
             host,
             port: 5432,
             is_encrypted: true,

@@ -32,8 +32,9 @@ use crate::{
     terminal, time,
     verbs::{
         look::{
-            count, open, print_statements,
-            rescue::{Rescue, checks, find_instances, sql::quote_name},
+            count,
+            logical_restore::{LogicalRestore, checks, find_instances, sql::quote_name},
+            open, print_statements,
         },
         require_store,
     },
@@ -80,16 +81,16 @@ pub(crate) async fn run(session: &Session, call: &Restore, database: &str) -> Re
         return Err(declined);
     }
     session.note_unfinished(format!(
-        "If the database {replaced} exists, {database} is set back, and you must end the sessions in {replaced} on the replicas. \
+        "If the database {replaced} exists, {database} is restored, and you must end the sessions in {replaced} on the replicas. \
          Otherwise {database} was not changed."
     ));
     let cluster = session.api.get(CLUSTERS, name).await?;
     wait::limit(session, inspect(session, &cluster, database)).await.map_err(explain)?;
-    let rescue = Rescue::new(PREFIX, &primary, &primary, &|_| Ok(()));
-    let ended = wait::limit(session, swap::swap_names(&rescue, &mut loaded, &present)).await.map_err(explain)?;
+    let restore = LogicalRestore::new(PREFIX, &primary, &primary, &|_| Ok(()));
+    let ended = wait::limit(session, swap::swap_names(&restore, &mut loaded, &present)).await.map_err(explain)?;
     session.take_load();
     // The operator applies scripts and roles again when it sees this record.
-    let what = format!("The database {database} was set back to {moment}");
+    let what = format!("The database {database} was restored to {moment}");
     announce(session, &cluster, "DatabaseSetBack", &what, &[]).await;
     let replicas = wait::limit(session, async { Ok(clear_replicas(session, &cluster, &present).await) }).await?;
     session.say_step(&format!("{what}, which ended {}.", count(ended + replicas.ended, "session")))?;
@@ -122,18 +123,18 @@ async fn load_or_attach(
         // The restore may have taken long enough for the primary or the free space to change.
         let cluster = session.api.get(CLUSTERS, &change.name).await?;
         let (from, into) = find_instances(session, &copy, &cluster).await?;
-        let rescue = Rescue::new(PREFIX, &from, &into, &progress);
+        let restore = LogicalRestore::new(PREFIX, &from, &into, &progress);
         let present = wait::limit(session, Present::inspect(&into, &wanted.database)).await?;
-        let preflight = wait::limit(session, plan::check_past(&rescue, &present)).await?;
+        let preflight = wait::limit(session, plan::check_past(&restore, &present)).await?;
         checks::require_known_room(&cluster, preflight.bytes)?;
         session.say_step(&format!("loading {} ({}) in {}", wanted.database, size(preflight.bytes), into.pod))?;
         into.pod.clone_into(&mut pod);
         session.note_load(&pod, &wanted.database);
-        wait::limit(session, load::start(&rescue, wanted, preflight, call.leniency)).await?
+        wait::limit(session, load::start(&restore, wanted, preflight, call.overrides)).await?
     };
     session.note_unfinished(format!("The database {} was not changed.", wanted.database));
     let primary = Instance { session, pod: &pod };
-    let loaded = wait::limit(session, load::follow(&primary, report, (call.leniency, is_attached), &progress)).await?;
+    let loaded = wait::limit(session, load::follow(&primary, report, (call.overrides, is_attached), &progress)).await?;
     Ok((pod, loaded))
 }
 

@@ -18,7 +18,7 @@ use tokio::{
 use uuid::Uuid;
 
 use super::{
-    host::{Door, Host},
+    host::{CopyEndpoint, Host},
     sql::{quote_name, quote_text},
 };
 use crate::{
@@ -38,10 +38,10 @@ const KEEP_PIPE: &str = r#"set -e; umask 077; mkdir "$0"; trap 'exec 3<>"$0/rows
 ///
 /// The error is [`Error::Refused`] if the primary can't reach the copy.
 pub(crate) async fn open_login<S: Host>(primary: &S, copy: &S) -> Result<Option<CopyLogin>> {
-    let Some(door) = copy.find_door().await? else { return Ok(None) };
-    require_reach(primary, copy.name(), &door).await?;
+    let Some(endpoint) = copy.find_endpoint().await? else { return Ok(None) };
+    require_reach(primary, copy.name(), &endpoint).await?;
     let [user, password] = [(); 2].map(|()| Uuid::new_v4().simple().to_string());
-    let (user, group) = (format!("pgherd_reader_{user}"), quote_name(&door.group));
+    let (user, group) = (format!("pgherd_reader_{user}"), quote_name(&endpoint.group));
     let script = format!(
         "{} SELECT {} WHERE to_regrole({}) IS NULL \\gexec\n CREATE ROLE {user} SUPERUSER LOGIN PASSWORD {} IN ROLE {group}; SELECT 'null';",
         render_statements(&HIDDEN),
@@ -50,21 +50,27 @@ pub(crate) async fn open_login<S: Host>(primary: &S, copy: &S) -> Result<Option<
         quote_text(&scram_sha_256(password.as_bytes())),
     );
     copy.query("postgres", &script, &[]).await?;
-    Ok(Some(CopyLogin { host: door.host, port: door.port, is_encrypted: door.is_encrypted, user, password }))
+    Ok(Some(CopyLogin {
+        host: endpoint.host,
+        port: endpoint.port,
+        is_encrypted: endpoint.is_encrypted,
+        user,
+        password,
+    }))
 }
 
-async fn require_reach(primary: &impl Host, copy: &str, door: &Door) -> Result<()> {
+async fn require_reach(primary: &impl Host, copy: &str, endpoint: &CopyEndpoint) -> Result<()> {
     // pg_isready has this exit code if no server answers.
     const NO_ANSWER: i32 = 2;
-    let (began, port) = (Instant::now(), door.port.to_string());
+    let (began, port) = (Instant::now(), endpoint.port.to_string());
     loop {
         let output =
-            primary.feed(&["pg_isready", "-h", &door.host, "-p", &port, "-U", "pgherd", "-t", "3"], "").await?;
+            primary.feed(&["pg_isready", "-h", &endpoint.host, "-p", &port, "-U", "pgherd", "-t", "3"], "").await?;
         match output.status.code() {
             Some(0) => return Ok(()),
             _ if began.elapsed() < REACH_TIMEOUT => tokio::time::sleep(PAUSE).await,
             Some(NO_ANSWER) => {
-                return Err(Error::Refused(format!("{} can't connect to {copy}. {}", primary.name(), door.rule)));
+                return Err(Error::Refused(format!("{} can't connect to {copy}. {}", primary.name(), endpoint.rule)));
             }
             _ => return Err(Error::Failed(format!("{copy} admits no session: {}", describe_failure(&output)))),
         }

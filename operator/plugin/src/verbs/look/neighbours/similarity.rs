@@ -36,7 +36,7 @@ struct Frequency {
     second_loop: Option<SignedDuration>,
 }
 
-pub(super) struct Likeness<'a> {
+pub(super) struct Similarity<'a> {
     first: &'a Commit<'a>,
     last: &'a Commit<'a>,
     own: &'a [Commit<'a>],
@@ -56,13 +56,13 @@ pub(super) struct Likeness<'a> {
     frequencies: BTreeMap<&'a Shape, Frequency>,
 }
 
-impl<'a> Likeness<'a> {
+impl<'a> Similarity<'a> {
     pub(super) fn new(own: &'a [Commit<'a>], others: &'a [Commit<'a>], choice: Choice) -> Option<Self> {
         let (own_rows, own_shapes) =
             (collect_rows(own), own.iter().map(|commit| &commit.shape).collect::<BTreeSet<_>>());
         let is_cause = |change: &Change| own_shapes.iter().any(|shape| shape.contains(change));
         let batches = own_rows.iter().filter(|(change, _)| !choice.is_extended && is_cause(change));
-        let mut likeness = Self {
+        let mut similarity = Self {
             first: own.first()?,
             last: own.last()?,
             own,
@@ -77,16 +77,17 @@ impl<'a> Likeness<'a> {
             ordinary_rows: BTreeMap::new(),
             frequencies: BTreeMap::new(),
         };
-        likeness.other_rows.values_mut().for_each(|rows| rows.sort_unstable());
-        let ordinary = collect_rows(others.iter().filter(|other| !likeness.is_close(other)));
-        likeness.ordinary_rows =
+        similarity.other_rows.values_mut().for_each(|rows| rows.sort_unstable());
+        let ordinary = collect_rows(others.iter().filter(|other| !similarity.is_close(other)));
+        similarity.ordinary_rows =
             ordinary.into_iter().map(|(change, rows)| (change, rows.into_iter().max().unwrap_or_default())).collect();
         let mut shapes = BTreeMap::<_, Vec<_>>::new();
         for other in others {
             shapes.entry(&other.shape).or_default().push(other);
         }
-        likeness.frequencies = shapes.into_iter().map(|(shape, commits)| (shape, likeness.count(&commits))).collect();
-        Some(likeness)
+        similarity.frequencies =
+            shapes.into_iter().map(|(shape, commits)| (shape, similarity.count(&commits))).collect();
+        Some(similarity)
     }
 
     /// None if the transaction is no neighbour. Otherwise whether it looks like a part of the accident.

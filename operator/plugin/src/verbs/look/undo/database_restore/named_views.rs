@@ -5,27 +5,27 @@ use pgherd_loader::schema::{Definition, group_definitions};
 use crate::{
     error::Result,
     exec::Server,
-    verbs::look::rescue::{Rescue, ask, transaction::Transaction},
+    verbs::look::logical_restore::{LogicalRestore, ask, transaction::Transaction},
 };
 
 /// `current_database()` and `current_catalog`, in the body of a function or as PostgreSQL stores a query.
 const PATTERN: &str = r"current_database|current_catalog|:funcid 861 |\{SQLVALUEFUNCTION :op 13 ";
 
 /// The database has its name already. So an error is only a sentence about what is left to do.
-pub(super) async fn refresh_named_views(rescue: &Rescue<'_, impl Server>, database: &str) -> Option<String> {
-    let error = refresh(rescue, database).await.err()?;
+pub(super) async fn refresh_named_views(restore: &LogicalRestore<'_, impl Server>, database: &str) -> Option<String> {
+    let error = refresh(restore, database).await.err()?;
     Some(format!("Materialized views that use current_database() may have wrong rows. Refresh them. {error}"))
 }
 
-async fn refresh(rescue: &Rescue<'_, impl Server>, database: &str) -> Result<()> {
+async fn refresh(restore: &LogicalRestore<'_, impl Server>, database: &str) -> Result<()> {
     let views: Vec<[String; 3]> =
-        ask(rescue.into, database, include_str!("named_views.sql"), &[("pattern", PATTERN)]).await?;
+        ask(restore.into, database, include_str!("named_views.sql"), &[("pattern", PATTERN)]).await?;
     if views.is_empty() {
         return Ok(());
     }
     let refreshes =
         Vec::from_iter(views.iter().map(|[owner, schema, view]| Definition::of_refresh(owner, schema, view)));
-    let mut transaction = Transaction::begin(rescue.into, &rescue.name_connection(database)).await?;
+    let mut transaction = Transaction::begin(restore.into, &restore.name_connection(database)).await?;
     transaction.perform("define", &group_definitions(&refreshes)).await?;
     transaction.commit().await
 }
