@@ -37,7 +37,7 @@ pub(crate) async fn killed_60(scene: &Scene) -> Result<()> {
         .await
 }
 
-/// A primary stays by the promise of those that are left, or stops: both are safe, and which it was is noted.
+/// A primary stays by the failsafe acknowledgements of those that are left, or stops: both are safe, and which it was is noted.
 pub(crate) async fn stopped_and_a_replica_dead(scene: &Scene) -> Result<()> {
     let replica = scene.replicas().into_iter().next().ok_or("there is no replica")?;
     let container = scene.container(&replica)?;

@@ -152,7 +152,9 @@ pub(crate) async fn zone_without_api(scene: &Scene) -> Result<()> {
         claim(reason == "QuorumMissing", || format!("the failover is blocked for {reason}"))?;
         scene.watch_no_failover(SHORT).await?;
         let silent = scene.writer.ledger().await?.since_last_ack_ms;
-        claim(silent < 2_000, || format!("no commit was acknowledged for {silent} ms although a voter promised"))
+        claim(silent < 2_000, || {
+            format!("no commit was acknowledged for {silent} ms although a voter gave a failsafe acknowledgement")
+        })
     };
     scene.nothing_moves(async || while_zone_is_cut(scene, &near, &far, work).await).await
 }

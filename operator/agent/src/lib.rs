@@ -11,11 +11,11 @@
 //! | [`volume`] | The folders and records on both volumes. Only this module deletes a folder there. |
 //! | [`network`] | Certificates and plain listeners. |
 //! | [`postgres`] | PostgreSQL's programs, process, configuration and sessions. |
-//! | [`lease`] | The register in its Lease, the promises to peers, and the line to the fence. |
+//! | [`lease`] | The register in its Lease, the failsafe acknowledgements, and the line to the fence. |
 //! | [`state`] | The `Agent`: what its tasks share and remember, and why a step fails. |
 //! | [`archive`] | Uploads and downloads of WAL, and what the object store can restore. |
 //! | [`observe`] | Samples, health checks, slowness and metrics. |
-//! | [`tenure`] | What lets a primary go on: renewals, the failsafe, and the admission of clients. |
+//! | [`leadership`] | What lets a primary go on: renewals, the failsafe, and the admission of clients. |
 //! | [`decide`] | The next step, as a pure function. |
 //! | [`features`] | Scripts, migrations, major upgrades, the pooler, the relay, the memory guard and cache warming. |
 //! | [`steps`] | Carries out one step, such as a bootstrap, a seal, a promotion or a rejoin. |
@@ -30,6 +30,7 @@ pub mod archive;
 pub mod base;
 pub mod decide;
 pub mod features;
+pub mod leadership;
 pub mod lease;
 pub mod network;
 pub mod observe;
@@ -37,7 +38,6 @@ pub mod postgres;
 pub mod process;
 pub mod state;
 pub mod steps;
-pub mod tenure;
 pub mod volume;
 
 pub use archive::commands::client::{archive_wal, expect_wal, restore_wal};

@@ -11,8 +11,8 @@ use crate::store::{MAX_WHOLE_BYTES, ObjectStore, StoreError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ObjectKind {
     CurrentDatabase,
-    KnockRefusal,
-    Knock,
+    LivenessProbeRefusal,
+    LivenessProbe,
     Owner,
     Successor,
     BackupRecord,
@@ -78,8 +78,8 @@ impl ObjectKind {
     /// A key is of the first kind whose path fits. An object of no kind is neither copied nor deleted.
     const ALL: [Self; 25] = [
         Self::CurrentDatabase,
-        Self::KnockRefusal,
-        Self::Knock,
+        Self::LivenessProbeRefusal,
+        Self::LivenessProbe,
         Self::Owner,
         Self::Successor,
         Self::BackupRecord,
@@ -111,8 +111,8 @@ impl ObjectKind {
         const LOCAL: bool = false;
         let (base, path, max_bytes, is_mirrored, deleters): (_, _, _, _, &[Deleter]) = match self {
             Self::CurrentDatabase => (Cluster,  "current.json",             256 * KIB,       LOCAL,  &[Writer]),
-            Self::KnockRefusal    => (Cluster,  "knocks/*.refused",         KIB,             LOCAL,  &[]),
-            Self::Knock           => (Cluster,  "knocks/*",                 KIB,             LOCAL,  &[Writer]),
+            Self::LivenessProbeRefusal    => (Cluster,  "knocks/*.refused",         KIB,             LOCAL,  &[]),
+            Self::LivenessProbe           => (Cluster,  "knocks/*",                 KIB,             LOCAL,  &[Writer]),
             // The mirror is claimed for the same owner, and so gets these two of its own.
             Self::Owner           => (Database, "owner.json",               64 * KIB,        LOCAL,  &[]),
             Self::Successor       => (Database, "successors/*.json",        64 * KIB,        LOCAL,  &[]),

@@ -27,7 +27,7 @@ pub(crate) struct Fleet {
     pub(crate) clusters: Vec<Arc<Cluster>>,
     pub(crate) is_api_slow: AtomicBool,
     pub(crate) errors: AtomicU64,
-    /// Renewals so late that a real primary would have needed its peers' promises to go on.
+    /// Renewals so late that a real primary would have needed its peers' failsafe acknowledgements to go on.
     pub(crate) late_renewals: AtomicU64,
 }
 

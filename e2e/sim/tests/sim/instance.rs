@@ -14,11 +14,15 @@ use std::{
 use pgherd_agent::{
     archive::upload::backlog_count::keep_counting,
     base::{clock::Boottime, identity::Identity, layout::Layout, status_board::Board},
+    leadership::{
+        admission::watch::keep_admission,
+        keep::{keep_renewing, watch_register},
+    },
     lease::{
+        failsafe_acks::FailsafeAcks,
         fencer::{Fencer, Heartbeat, parse_heartbeat},
         holding::Lease,
         kubernetes::KubernetesRegister,
-        promise_book::PromiseBook,
         store::RegisterStore,
     },
     observe::{sampling::keep_sampling, slowness::keep_watching},
@@ -28,10 +32,6 @@ use pgherd_agent::{
         server::Server as KnownServer,
     },
     steps::stop,
-    tenure::{
-        admission::watch::keep_admission,
-        keep::{keep_renewing, watch_register},
-    },
 };
 use pgherd_core::{
     agent_api::{InstanceConfig, Phase, UnloggedReport},
@@ -43,7 +43,7 @@ use crate::{
     api::{Caller, client},
     archive::keep_archiving,
     archive_reader::Reader,
-    mutants::{Mutant, Unsealed, forget_promises},
+    mutants::{Mutant, Unsealed, forget_failsafe_acks},
     peers::Peers,
     postgres::Postgres,
     restores::complete_restores,
@@ -121,7 +121,7 @@ impl Instance {
         socket.set_nonblocking(true).unwrap();
         let fencer = Fencer::at(&layout.fencer_socket());
         let peers = Arc::new(Peers { world: Arc::clone(world), node: scope.node, pod: pod.to_owned() });
-        let lease = Lease::new(&identity, &config, store, PromiseBook::open(&volume.folder), peers, fencer);
+        let lease = Lease::new(&identity, &config, store, FailsafeAcks::open(&volume.folder), peers, fencer);
         let server = Arc::new(Server::new(world, pod, &scope, &layout, config.clone()));
         let (board, known) = (Board::new(&identity), KnownServer::new(Arc::clone(&server) as _));
         let tails = Box::new(Tails { world: Arc::clone(world), volume: Arc::clone(&volume) });
@@ -159,8 +159,8 @@ impl Instance {
             scope.spawn(keep_archiving(Arc::clone(&instance)));
             scope.spawn(complete_restores(Arc::clone(&instance)));
         }
-        if !world.mutant.keeps_promises() {
-            scope.spawn(forget_promises(agent));
+        if !world.mutant.keeps_failsafe_acks() {
+            scope.spawn(forget_failsafe_acks(agent));
         }
         let (disk, main, fencing) = (Arc::clone(&instance), Arc::clone(&instance), Arc::clone(&instance));
         scope.spawn(async move { keep_proving_the_disk(&disk, &disk.volume, ordinal).await });

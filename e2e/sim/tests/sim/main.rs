@@ -151,7 +151,7 @@ const UNLEASED: Fault =
     Fault::Cut { whom: Whom::Primary, api: true, peers: false, operators: false, clients: false, from: true, to: true };
 
 #[test]
-fn a_primary_that_its_peers_vouch_for_goes_on_without_the_api_server() {
+fn a_primary_with_failsafe_acks_goes_on_without_the_api_server() {
     for (seed, mode) in [(1, Mode::Required), (2, Mode::Preferred), (3, Mode::Off), (4, Mode::Off)] {
         for fault in [UNLEASED, Fault::ApiDown] {
             let report = run(scenario(seed, mode, Mutant::None, fault));
@@ -174,8 +174,8 @@ fn on_a_damaged_register_nobody_acts_until_it_is_repaired() {
 }
 
 #[test]
-fn where_promises_do_not_bind_two_primaries_acknowledge() {
-    assert!(some_seed_violates("I2", Mode::Off, Mutant::NoPromise, &UNSUPERVISED));
+fn where_failsafe_acks_do_not_bind_two_primaries_acknowledge_commits() {
+    assert!(some_seed_violates("I2", Mode::Off, Mutant::NoFailsafeAck, &UNSUPERVISED));
 }
 
 /// Commits wait for nobody any more, the primary starts again with them, and then it is gone.
@@ -219,8 +219,10 @@ fn without_seal_and_fencer_an_acknowledged_transaction_is_lost() {
 }
 
 #[test]
-fn the_seal_alone_keeps_every_acknowledged_transaction_whatever_fencer_and_promises_do() {
-    assert_none(&run_all((1..=8).map(|seed| goes_on_with_a_slow_replica(seed, Mutant::NoFenceNoPromise)).collect()));
+fn the_seal_alone_keeps_every_acknowledged_transaction_whatever_fencer_and_failsafe_do() {
+    assert_none(&run_all(
+        (1..=8).map(|seed| goes_on_with_a_slow_replica(seed, Mutant::NoFenceNoFailsafeAck)).collect(),
+    ));
 }
 
 #[test]

@@ -51,9 +51,9 @@ pub(crate) enum Mutant {
     /// That, and members answer a seal without cutting the replication, stopping or promising.
     NoFenceNoSeal,
     /// Members seal although they have confirmed the primary, and the operator is not told that they have.
-    NoPromise,
+    NoFailsafeAck,
     /// That, and the fencer lets its deadline pass.
-    NoFenceNoPromise,
+    NoFenceNoFailsafeAck,
     /// The fence ends every primary that is slow, whether or not another instance could take over.
     FencesWhenSlow,
     /// A primary that has started lets clients in at once.
@@ -98,11 +98,11 @@ impl Mutant {
     }
 
     pub(crate) fn fences(self) -> bool {
-        !matches!(self, Self::NoFence | Self::NoFenceNoSeal | Self::NoFenceNoPromise)
+        !matches!(self, Self::NoFence | Self::NoFenceNoSeal | Self::NoFenceNoFailsafeAck)
     }
 
-    pub(crate) fn keeps_promises(self) -> bool {
-        !matches!(self, Self::NoPromise | Self::NoFenceNoPromise | Self::NoFenceNoSeal)
+    pub(crate) fn keeps_failsafe_acks(self) -> bool {
+        !matches!(self, Self::NoFailsafeAck | Self::NoFenceNoFailsafeAck | Self::NoFenceNoSeal)
     }
 
     pub(crate) fn refuses_clients(self) -> bool {
@@ -112,7 +112,7 @@ impl Mutant {
     /// How an agent's status is changed on its way to the operator.
     pub(crate) fn find_status_edit(self) -> Option<fn(&mut InstanceStatus)> {
         Some(match self {
-            _ if !self.keeps_promises() => |shown| shown.promise = None,
+            _ if !self.keeps_failsafe_acks() => |shown| shown.failsafe_ack = None,
             Self::IgnoresReplay => |shown| shown.health.lag = None,
             Self::IgnoresUnarchivedWal => |shown| shown.archive.left_over = 0,
             Self::ForgetsRestoreIds => |shown| shown.used_restores = None,
@@ -201,11 +201,11 @@ pub(crate) async fn replace_unguarded(world: Arc<World>) {
     }
 }
 
-/// Nobody remembers what it has promised.
-pub(crate) async fn forget_promises(agent: Arc<Agent>) {
+/// Nobody remembers its failsafe acknowledgements.
+pub(crate) async fn forget_failsafe_acks(agent: Arc<Agent>) {
     loop {
-        if let Some(promise) = agent.lease.promises.current() {
-            agent.lease.promises.lift(promise.term);
+        if let Some(failsafe_ack) = agent.lease.failsafe_acks.current() {
+            agent.lease.failsafe_acks.lift(failsafe_ack.term);
         }
         sleep(Duration::from_millis(5)).await;
     }

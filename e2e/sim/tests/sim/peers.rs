@@ -11,8 +11,8 @@ use pgherd_agent::{
     lease::peers::{PeerError, PeerTransport},
 };
 use pgherd_core::{
-    agent_api::{AgentError, InstanceStatus, PromiseRequest, REPLICATION_ROLE, SealRequest},
-    cluster::failsafe::PeerPromise,
+    agent_api::{AgentError, FailsafeRequest, InstanceStatus, REPLICATION_ROLE, SealRequest},
+    cluster::failsafe::PeerAck,
 };
 use tokio::sync::oneshot;
 use tower::ServiceExt;
@@ -62,7 +62,7 @@ pub(crate) struct Peers {
 impl PeerTransport for Peers {
     async fn look_up(&self, _peer: &str) {}
 
-    async fn promise(&self, peer: &str, request: &PromiseRequest) -> Result<PeerPromise, PeerError> {
+    async fn ask_for_ack(&self, peer: &str, request: &FailsafeRequest) -> Result<PeerAck, PeerError> {
         let world = &self.world;
         world.while_frozen(self.node).await;
         let refused = || PeerError::Connect(std::io::ErrorKind::ConnectionRefused.into());

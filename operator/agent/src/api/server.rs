@@ -20,13 +20,13 @@ use pgherd_backup::os::set_user_timeout;
 use pgherd_core::{
     agent_api::{
         AgentError, ArchiveBarrier, BackupCheck, CLIENTS_PATH, ClientsQuestion, ClientsReport, FORMER_SERVER_PATH,
-        FormerHost, FormerServerQuestion, HEARTBEAT, InstanceStatus, MAX_SCRIPT_BYTES, MIGRATION_WITH_OPTIONS_PATH,
-        MigrationReport, MigrationRequest, OPERATOR_CN, PagesRequest, PoolName, PromiseRequest, REPLICATION_ROLE,
-        RestoreAnswer, RestoreQuestion, ScriptRecord, ScriptsReport, ScriptsRequest, SealRequest, UpgradeAnswer,
-        UpgradeQuestion,
+        FailsafeRequest, FormerHost, FormerServerQuestion, HEARTBEAT, InstanceStatus, MAX_SCRIPT_BYTES,
+        MIGRATION_WITH_OPTIONS_PATH, MigrationReport, MigrationRequest, OPERATOR_CN, PagesRequest, PoolName,
+        REPLICATION_ROLE, RestoreAnswer, RestoreQuestion, ScriptRecord, ScriptsReport, ScriptsRequest, SealRequest,
+        UpgradeAnswer, UpgradeQuestion,
     },
     backup::local::{LOCAL_BACKUP_PATH, LocalBackupRequest},
-    cluster::failsafe::PeerPromise,
+    cluster::failsafe::PeerAck,
     load::FULL_POOLS_PATH,
     postgres::roles::{RolesReport, RolesRequest, tenants},
 };
@@ -50,7 +50,8 @@ use crate::{
     },
     base::{causes::describe_chain, clock::wall_time},
     features::{migration::migrate_or_explain, scripts, upgrade, warming},
-    lease::promise_book::PromiseError,
+    leadership::failsafe::give::give_failsafe_ack,
+    lease::failsafe_acks::FailsafeAckError,
     network::{
         plain::bind_any,
         tls::{build_server_config, parse_common_name, parse_issuer, read_withdrawn_issuer},
@@ -61,7 +62,6 @@ use crate::{
         seal::{SealError, seal},
         standby::source_server::{QuestionError, clients::observe_clients, former::observe_former_server},
     },
-    tenure::failsafe::give::give_promise,
 };
 
 /// A TLS handshake may take this long.
@@ -151,7 +151,7 @@ pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
         )
         .route("/v1/changes", post(await_change))
         .route("/v1/seal", post(post_seal))
-        .route("/v1/vouch", post(post_promise))
+        .route("/v1/vouch", post(post_failsafe_ack))
         .route("/v1/archive-barrier", post(post_barrier))
         .route("/v1/backup-check", post(post_backup_check))
         .route("/v1/rebuild", post(post_rebuild))
@@ -202,7 +202,7 @@ fn check_instance(client: &ClientName) -> Result<(), Refusal> {
 
 async fn show_status(State(agent): State<Arc<Agent>>) -> Json<InstanceStatus> {
     let mut status = agent.board.status();
-    status.promise = agent.lease.promises.show(status.member.as_ref());
+    status.failsafe_ack = agent.lease.failsafe_acks.show(status.member.as_ref());
     status.digest = Some(status.digest());
     Json(status)
 }
@@ -219,7 +219,7 @@ async fn post_seal(
     check_operator(&client)?;
     let report = seal(&agent, request.clone()).await.map_err(|error| {
         let code = match &error {
-            SealError::Promised { .. } | SealError::Leads(_) | SealError::PromiseInForce(_) => StatusCode::CONFLICT,
+            SealError::Promised { .. } | SealError::Leads(_) | SealError::AckInForce(_) => StatusCode::CONFLICT,
             _ => StatusCode::SERVICE_UNAVAILABLE,
         };
         tracing::warn!(error = %error, term = %request.term, "failed to seal for a failover");
@@ -228,23 +228,23 @@ async fn post_seal(
     Ok(Json(report).into_response())
 }
 
-/// Any instance of the cluster may ask for a promise.
-async fn post_promise(
+/// Any instance of the cluster may ask for a failsafe acknowledgement.
+async fn post_failsafe_ack(
     State(agent): State<Arc<Agent>>,
     Extension(client): Extension<ClientName>,
-    Json(request): Json<PromiseRequest>,
-) -> Result<Json<PeerPromise>, Refusal> {
+    Json(request): Json<FailsafeRequest>,
+) -> Result<Json<PeerAck>, Refusal> {
     check_instance(&client)?;
-    let promise = give_promise(&agent, &request).await.map_err(|error| {
+    let failsafe_ack = give_failsafe_ack(&agent, &request).await.map_err(|error| {
         let code = match &error {
-            PromiseError::Malformed(_) => StatusCode::BAD_REQUEST,
-            PromiseError::Refused(_) => StatusCode::CONFLICT,
-            PromiseError::Write { .. } | PromiseError::Unreadable => StatusCode::SERVICE_UNAVAILABLE,
+            FailsafeAckError::Malformed(_) => StatusCode::BAD_REQUEST,
+            FailsafeAckError::Refused(_) => StatusCode::CONFLICT,
+            FailsafeAckError::Write { .. } | FailsafeAckError::Unreadable => StatusCode::SERVICE_UNAVAILABLE,
         };
         tracing::warn!(error = %describe_chain(&error), term = %request.term, pod = request.pod, "refused to confirm the primary");
         Refusal(code, describe_chain(&error))
     })?;
-    Ok(Json(promise))
+    Ok(Json(failsafe_ack))
 }
 
 async fn post_barrier(

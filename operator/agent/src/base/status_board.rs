@@ -82,7 +82,7 @@ impl Board {
             work: None,
             archive: ArchiveStatus::default(),
             health: Default::default(),
-            promise: None,
+            failsafe_ack: None,
             admits_clients: false,
             cancelled_waits: 0,
             pending_restart: Vec::new(),

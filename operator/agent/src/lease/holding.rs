@@ -21,9 +21,9 @@ use super::store::RegisterStore;
 use crate::{
     base::{clock::Boottime, identity::Identity},
     lease::{
+        failsafe_acks::FailsafeAcks,
         fencer::{Fencer, Heartbeat},
         peers::PeerTransport,
-        promise_book::PromiseBook,
     },
 };
 
@@ -42,7 +42,7 @@ pub struct Seen {
 
 /// The term that this agent leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Tenure {
+pub struct PrimaryLeadership {
     pub term: Term,
     pub duty: HolderActivity,
 }
@@ -86,15 +86,15 @@ pub struct Lease {
     /// As last seen.
     pub register: watch::Sender<Option<Seen>>,
     /// Renewals go on while there is one.
-    pub tenure: watch::Sender<Option<Tenure>>,
-    /// What this instance has promised to a primary.
-    pub promises: PromiseBook,
+    pub leadership: watch::Sender<Option<PrimaryLeadership>>,
+    /// The failsafe acknowledgements that this instance has given to a primary.
+    pub failsafe_acks: FailsafeAcks,
     /// The way to whoever may confirm this primary.
     pub peers: Arc<dyn PeerTransport>,
     identity: Identity,
     config: watch::Receiver<Arc<InstanceConfig>>,
     fencer: Fencer,
-    /// Held while the fencer is told, so that an end of the tenure is the last that it hears.
+    /// Held while the fencer is told, so that an end of the leadership is the last that it hears.
     arming: Mutex<()>,
     read_error: Mutex<Option<String>>,
     going_on: Mutex<Option<String>>,
@@ -121,7 +121,7 @@ impl Lease {
         identity: &Identity,
         config: &watch::Receiver<Arc<InstanceConfig>>,
         store: Box<dyn RegisterStore>,
-        promises: PromiseBook,
+        failsafe_acks: FailsafeAcks,
         peers: Arc<dyn PeerTransport>,
         fencer: Fencer,
     ) -> Self {
@@ -130,8 +130,8 @@ impl Lease {
         Self {
             store,
             register: watch::Sender::new(None),
-            tenure: watch::Sender::new(None),
-            promises,
+            leadership: watch::Sender::new(None),
+            failsafe_acks,
             peers,
             identity: identity.clone(),
             config: config.clone(),
@@ -219,20 +219,21 @@ impl Lease {
 
     /// From now on this agent leads the pass's term, and renews. Nothing serves without that, so every primary has passed the gate.
     pub fn lead(&self, pass: &Pass, excused_until: Boottime) {
-        self.tenure.send_replace(Some(Tenure { term: pass.term(), duty: HolderActivity::Serve { excused_until } }));
+        self.leadership
+            .send_replace(Some(PrimaryLeadership { term: pass.term(), duty: HolderActivity::Serve { excused_until } }));
     }
 
     /// From now on this agent renews `term` without the fence, while it makes the data directory. PostgreSQL must not run as a primary.
     pub fn prepare(&self, term: Term) -> Result<(), LeaseError> {
         let _order = lock(&self.arming);
-        self.tenure.send_replace(Some(Tenure { term, duty: HolderActivity::Prepare }));
+        self.leadership.send_replace(Some(PrimaryLeadership { term, duty: HolderActivity::Prepare }));
         self.fencer.send(Heartbeat::Disarm).map_err(LeaseError::Fencer)
     }
 
     /// Moves the time until which a primary's PostgreSQL need not answer.
     pub fn excuse_until(&self, until: Boottime) {
-        self.tenure.send_if_modified(|tenure| {
-            if let Some(Tenure { duty: HolderActivity::Serve { excused_until }, .. }) = tenure {
+        self.leadership.send_if_modified(|leadership| {
+            if let Some(PrimaryLeadership { duty: HolderActivity::Serve { excused_until }, .. }) = leadership {
                 *excused_until = until;
             }
             // It is no reason to renew at once.
@@ -242,12 +243,12 @@ impl Lease {
 
     /// Has the next renewal be sent now.
     pub fn renew_now(&self) {
-        self.tenure.send_modify(|_| ());
+        self.leadership.send_modify(|_| ());
     }
 
     #[must_use]
     pub fn led_term(&self) -> Option<Term> {
-        self.tenure.borrow().map(|tenure| tenure.term)
+        self.leadership.borrow().map(|leadership| leadership.term)
     }
 
     /// A compare-and-swap that also writes this agent's boot nonce, address and stall; returns the time before it was sent.
@@ -312,29 +313,31 @@ impl Lease {
         self.arm_while_led(term, from)
     }
 
-    /// Tells the fencer of a new deadline if the term is still led: an answer that comes after the end of a tenure must not have the
+    /// Tells the fencer of a new deadline if the term is still led: an answer that comes after the end of a leadership must not have the
     /// fencer kill what runs in its place.
     pub(crate) fn arm_while_led(&self, term: Term, from: Boottime) -> Result<(), LeaseError> {
         let deadline = self.deadline(from);
         let _order = lock(&self.arming);
-        let serves =
-            self.tenure.borrow().is_some_and(|tenure| tenure.term == term && tenure.duty != HolderActivity::Prepare);
+        let serves = self
+            .leadership
+            .borrow()
+            .is_some_and(|leadership| leadership.term == term && leadership.duty != HolderActivity::Prepare);
         if serves { self.fencer.send(Heartbeat::Arm(deadline)).map_err(LeaseError::Fencer) } else { Ok(()) }
     }
 
     /// The register has taken the role from a holder that prepares its data. That work may last for hours and can't be interrupted from
-    /// inside, so the fencer ends it, unless the control loop gives up the tenure before.
+    /// inside, so the fencer ends it, unless the control loop gives up the leadership before.
     pub(crate) fn fence_preparation(&self, term: Term) -> Result<(), LeaseError> {
         let deadline = self.deadline(self.succession().renewed_at);
         let _order = lock(&self.arming);
-        let prepares = *self.tenure.borrow() == Some(Tenure { term, duty: HolderActivity::Prepare });
+        let prepares = *self.leadership.borrow() == Some(PrimaryLeadership { term, duty: HolderActivity::Prepare });
         if prepares { self.fencer.send(Heartbeat::Arm(deadline)).map_err(LeaseError::Fencer) } else { Ok(()) }
     }
 
-    /// Ends the tenure: there is nothing left to fence.
+    /// Ends the leadership: there is nothing left to fence.
     pub fn disarm(&self) -> io::Result<()> {
         let _order = lock(&self.arming);
-        self.tenure.send_replace(None);
+        self.leadership.send_replace(None);
         self.fencer.send(Heartbeat::Disarm)
     }
 

@@ -11,8 +11,8 @@ use std::{
 use async_trait::async_trait;
 use http::Method;
 use pgherd_core::{
-    agent_api::{AgentError, PromiseRequest},
-    cluster::failsafe::PeerPromise,
+    agent_api::{AgentError, FailsafeRequest},
+    cluster::failsafe::PeerAck,
 };
 use pgherd_protocol::client::{Connection, read_answer};
 use tokio::{net::lookup_host, time::timeout};
@@ -27,16 +27,16 @@ const MAX_ANSWER_BYTES: usize = 1 << 16;
 /// The cluster's DNS may be away together with the API server; then the last known address must do.
 const RESOLVE_TIMEOUT: Duration = Duration::from_millis(400);
 
-/// Carries a request to a peer. For how long it is waited for, and what promises mean, is the caller's.
+/// Carries a request to a peer. For how long it is waited for, and what failsafe acknowledgements mean, is the caller's.
 #[async_trait]
 pub trait PeerTransport: Send + Sync {
     /// Asks one peer not to seal against this primary.
-    async fn promise(&self, peer: &str, request: &PromiseRequest) -> Result<PeerPromise, PeerError>;
+    async fn ask_for_ack(&self, peer: &str, request: &FailsafeRequest) -> Result<PeerAck, PeerError>;
     /// Remembers where it is, while all is well.
     async fn look_up(&self, peer: &str);
 }
 
-/// Why a peer did not promise.
+/// Why a peer gave no failsafe acknowledgement.
 #[derive(Debug, thiserror::Error)]
 pub enum PeerError {
     #[error("no answer in time")]
@@ -61,7 +61,7 @@ pub struct TlsPeers {
     layout: Layout,
     cluster: String,
     namespace: String,
-    /// Where they were last found. All pods show the same certificate, but a promise says whose it is.
+    /// Where they were last found. All pods show the same certificate, but a failsafe acknowledgement says whose it is.
     known: Mutex<BTreeMap<String, SocketAddr>>,
 }
 
@@ -93,7 +93,7 @@ impl PeerTransport for TlsPeers {
         self.resolve(peer).await;
     }
 
-    async fn promise(&self, peer: &str, request: &PromiseRequest) -> Result<PeerPromise, PeerError> {
+    async fn ask_for_ack(&self, peer: &str, request: &FailsafeRequest) -> Result<PeerAck, PeerError> {
         let tls = Arc::new(build_client_config(&self.layout.tls())?);
         let (host, addresses) = self.resolve(peer).await;
         let body = serde_json::to_vec(request).map_err(|error| PeerError::Garbled(error.to_string()))?;
@@ -106,13 +106,13 @@ impl PeerTransport for TlsPeers {
             let said = serde_json::from_slice::<AgentError>(&answer).map(|error| error.error);
             return Err(PeerError::Refused(said.unwrap_or_else(|_| status.to_string())));
         }
-        let promise: PeerPromise =
+        let ask_for_ack: PeerAck =
             serde_json::from_slice(&answer).map_err(|error| PeerError::Garbled(error.to_string()))?;
         // An address can have passed to another pod, and all pods show the same certificate.
-        if promise.pod == peer {
-            Ok(promise)
+        if ask_for_ack.pod == peer {
+            Ok(ask_for_ack)
         } else {
-            Err(PeerError::Garbled(format!("the pod {} answers at this address", promise.pod)))
+            Err(PeerError::Garbled(format!("the pod {} answers at this address", ask_for_ack.pod)))
         }
     }
 }

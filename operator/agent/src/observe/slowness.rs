@@ -15,7 +15,7 @@ use pgherd_core::{
 
 use crate::{
     base::clock::Boottime,
-    lease::holding::{HolderActivity, Tenure},
+    lease::holding::{HolderActivity, PrimaryLeadership},
     state::{agent::Agent, status},
 };
 
@@ -82,7 +82,7 @@ impl Watch {
 
 /// From when on PostgreSQL is expected to answer. None if it is not: it is stopped, or it is a standby that still starts.
 fn observe_expected_from(agent: &Agent) -> Option<Boottime> {
-    let duty = agent.lease.tenure.borrow().map(|tenure| tenure.duty);
+    let duty = agent.lease.leadership.borrow().map(|leadership| leadership.duty);
     match duty {
         Some(HolderActivity::Serve { excused_until }) => Some(excused_until),
         Some(HolderActivity::Prepare) => None,
@@ -105,7 +105,7 @@ fn show(agent: &Agent, before: Option<Slowness>, now: Option<Slowness>) {
 /// The stall that the next renewal writes into the register.
 #[must_use]
 pub fn observe_stall(agent: &Agent) -> Option<PrimaryStall> {
-    let serves = agent.lease.tenure.borrow().is_some_and(|tenure| tenure.duty != HolderActivity::Prepare);
+    let serves = agent.lease.leadership.borrow().is_some_and(|leadership| leadership.duty != HolderActivity::Prepare);
     find_stall(agent.board.status().slowness.filter(|_| serves))
 }
 
@@ -113,7 +113,7 @@ pub fn observe_stall(agent: &Agent) -> Option<PrimaryStall> {
 /// it may be waiting for the disk now.
 async fn give_up_if_confirmed(agent: &Agent) {
     let lease = &agent.lease;
-    let Some(Tenure { term, .. }) = *lease.tenure.borrow() else { return };
+    let Some(PrimaryLeadership { term, .. }) = *lease.leadership.borrow() else { return };
     let is_confirmed = lease.register.borrow().as_ref().is_some_and(|seen| {
         lease.still_holds(&seen.lease.register, term) && seen.lease.register.confirmed_stall().is_some()
     });

@@ -29,12 +29,16 @@ use crate::{
         tasks::Tasks,
     },
     features::{certificates::keep_certificates, memory_guard, warming},
+    leadership::{
+        admission::watch::keep_admission,
+        keep::{keep_renewing, watch_register},
+    },
     lease::{
+        failsafe_acks::FailsafeAcks,
         fencer::Fencer,
         holding::Lease,
         isolated::{self, IsolatedRegister},
         peers::TlsPeers,
-        promise_book::PromiseBook,
         store::RegisterStore,
     },
     network::tls::apply_certificates,
@@ -57,10 +61,6 @@ use crate::{
         reindex,
         standby::{departure, source_server, stream, token},
         stop,
-    },
-    tenure::{
-        admission::watch::keep_admission,
-        keep::{keep_renewing, watch_register},
     },
 };
 
@@ -162,8 +162,8 @@ pub fn assemble(
     board: Board,
 ) -> Agent {
     let peers = TlsPeers::new(layout.clone(), &config.borrow().cluster, &identity.namespace);
-    let promises = PromiseBook::open(&layout.volume);
-    let lease = Lease::new(&identity, &config, store, promises, Arc::new(peers), fencer);
+    let failsafe_acks = FailsafeAcks::open(&layout.volume);
+    let lease = Lease::new(&identity, &config, store, failsafe_acks, Arc::new(peers), fencer);
     let postgres = LocalPostgres::new(layout.clone(), &identity.pod, config.clone());
     let readers = Readers { archive: Box::new(OwnArchive), tails: Box::new(divergent::TailFiles) };
     Agent::new(identity, layout, config, board, lease, Server::new(Arc::new(postgres)), readers)

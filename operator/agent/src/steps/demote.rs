@@ -11,7 +11,7 @@ use pgherd_core::{
 };
 
 use crate::{
-    archive::upload::backlog::bring_rest,
+    archive::upload::backlog::archive_remaining_wal,
     base::causes::describe_chain,
     lease::holding::LeaseError,
     state::{agent::Agent, error::StepError},
@@ -46,6 +46,7 @@ async fn archive_and_read_token(agent: &Agent, register: &Register) -> Result<De
     let history = observe_history(&agent.layout.pgdata, control.timeline);
     // In a new pod no server has shown the history yet, and it says whose archive this is.
     agent.board.update(|status| status.history = Some(history.clone()));
-    Box::pin(bring_rest(agent, (history, token.begin()), control.segment_bytes, true, ATTEMPT_TIMEOUT)).await?;
+    Box::pin(archive_remaining_wal(agent, (history, token.begin()), control.segment_bytes, true, ATTEMPT_TIMEOUT))
+        .await?;
     Ok(token)
 }

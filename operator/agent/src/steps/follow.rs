@@ -24,6 +24,7 @@ use super::{
 use crate::{
     archive::{fetch::timeline_numbers::release_numbers, upload::retained_wal},
     base::{causes::describe_chain, clock::Boottime, layout::slot_name},
+    leadership::admission::former_primary,
     postgres::{
         config::Role,
         interface::{TIMEOUT, UpstreamSession},
@@ -32,7 +33,6 @@ use crate::{
         upstream::Upstream,
     },
     state::{agent::Agent, error::StepError},
-    tenure::admission::former_primary,
     volume::{self, local_state::LocalState},
 };
 

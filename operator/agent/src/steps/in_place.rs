@@ -16,10 +16,10 @@ use tokio::time::sleep;
 use super::{bootstrap, stop::stop_within};
 use crate::{
     base::{causes::describe_chain, clock::Boottime},
+    leadership::keep::renew,
     lease::{holding::LeaseError, store::RegisterStore},
     state::{agent::Agent, error::StepError},
     steps::used_restores,
-    tenure::keep::renew,
     volume::before_restore,
 };
 

@@ -17,6 +17,10 @@ use super::{data_dir::read_local, follow, gate, housekeeping, own_access};
 use crate::{
     base::{clock::Boottime, file_work::remove_stale, layout::slot_name},
     features::upgrade::replica_files::ARCHIVE,
+    leadership::{
+        admission::{former_primary, indexes::opens_at_once},
+        keep::renew,
+    },
     postgres::{
         config::{Role, note_standby_slots},
         error::PostgresError,
@@ -28,10 +32,6 @@ use crate::{
         agent::Agent,
         error::StepError,
         server::{QuorumProgress, Server},
-    },
-    tenure::{
-        admission::{former_primary, indexes::opens_at_once},
-        keep::renew,
     },
     volume::{is_wal_volume_scarce, local_state::LocalState},
 };

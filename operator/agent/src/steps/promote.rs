@@ -20,6 +20,10 @@ use crate::{
         upload::backlog::keep_received,
     },
     base::clock::{Boottime, poll_pause},
+    leadership::{
+        admission::{former_primary, indexes::opens_at_once},
+        keep::renew,
+    },
     postgres::{
         config::Role,
         interface::{LocalSession, TIMEOUT},
@@ -27,10 +31,6 @@ use crate::{
         sql::SqlError,
     },
     state::{agent::Agent, error::StepError, status},
-    tenure::{
-        admission::{former_primary, indexes::opens_at_once},
-        keep::renew,
-    },
 };
 
 /// One wait for the end of the recovery. After it the step is repeated, and PostgreSQL goes on meanwhile.

@@ -7,6 +7,9 @@ use pgherd_core::{agent_api::IndexReport, postgres::timeline::TimelineId};
 use tokio::time::Instant;
 
 use crate::{
+    leadership::admission::indexes::{
+        Backlog, describe_failures, mark_and_note, observe_backlog, require_room, show, sort_tasks,
+    },
     postgres::{
         config::Role,
         reindex::{
@@ -18,9 +21,6 @@ use crate::{
         sql::SqlError,
     },
     state::agent::Agent,
-    tenure::admission::indexes::{
-        Backlog, describe_failures, mark_and_note, observe_backlog, require_room, show, sort_tasks,
-    },
 };
 
 const TICK: Duration = Duration::from_secs(5);

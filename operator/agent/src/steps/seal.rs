@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::{catch_up, data_dir::read_local, follow, replay_end::await_replay_of, stop};
 use crate::{
     base::causes::describe_chain,
-    lease::promise_book::PromiseInForce,
+    lease::failsafe_acks::AckInForce,
     postgres::{config::Role, probe::Sample, process::ProcessState},
     state::{agent::Agent, archive::intake::ArchiveRemainder, error::StepError, status},
     volume::{folders::surely_exists, local_state::LocalState},
@@ -38,9 +38,9 @@ pub enum SealError {
     /// It leads this very term.
     #[error("this member leads term {0}")]
     Leads(Term),
-    /// It promised the primary of an earlier term not to seal, and keeps that.
+    /// It has given the primary of an earlier term a failsafe acknowledgement, which forbids a seal.
     #[error(transparent)]
-    PromiseInForce(#[from] PromiseInForce),
+    AckInForce(#[from] AckInForce),
     /// Something else is being done.
     #[error("the agent is busy: {0}")]
     Busy(String),
@@ -69,9 +69,9 @@ pub async fn promise(agent: &Agent, term: Term) -> Result<Option<LocalState>, St
         agent.board.update(|status| status.member = Some(local.member.clone()));
     }
     if local.sealed_term < term {
-        if let Err(in_force) = agent.lease.promises.begin_seal(term) {
+        if let Err(in_force) = agent.lease.failsafe_acks.begin_seal(term) {
             lift_if_released(agent, in_force);
-            agent.lease.promises.begin_seal(term).map_err(|in_force| StepError::NotYet(in_force.to_string()))?;
+            agent.lease.failsafe_acks.begin_seal(term).map_err(|in_force| StepError::NotYet(in_force.to_string()))?;
         }
         catch_up::end(agent).await;
         local.sealed_term = term;
@@ -104,7 +104,7 @@ pub async fn seal(agent: &Agent, request: impl Into<SealRequest>) -> Result<Seal
     if known.term >= term {
         return Err(SealError::Leads(known.term));
     }
-    respect_promise(agent, term).await?;
+    respect_failsafe_ack(agent, term).await?;
     if matches!(agent.server.role(), Some(Role::Primary { .. })) {
         stop::stop_now(agent, "a failover has begun").await;
     }
@@ -180,20 +180,20 @@ fn build_report(agent: &Agent, term: Term, sample: &Sample) -> Result<SealReport
     })
 }
 
-/// Refuses while a promise to the primary of an earlier term is in force.
-pub async fn respect_promise(agent: &Agent, term: Term) -> Result<(), PromiseInForce> {
-    let Err(in_force) = agent.lease.promises.begin_seal(term) else { return Ok(()) };
-    // Without an answer the promise stands.
+/// Refuses while a failsafe acknowledgement to the primary of an earlier term is in force.
+pub async fn respect_failsafe_ack(agent: &Agent, term: Term) -> Result<(), AckInForce> {
+    let Err(in_force) = agent.lease.failsafe_acks.begin_seal(term) else { return Ok(()) };
+    // Without an answer the acknowledgement stands.
     let _ = agent.lease.refresh().await;
     lift_if_released(agent, in_force);
-    agent.lease.promises.begin_seal(term)
+    agent.lease.failsafe_acks.begin_seal(term)
 }
 
-/// A promise is void once the primary itself has written into the register that its PostgreSQL is down.
-pub fn lift_if_released(agent: &Agent, in_force: PromiseInForce) {
+/// A failsafe acknowledgement is void once the primary itself has written into the register that its PostgreSQL is down.
+pub fn lift_if_released(agent: &Agent, in_force: AckInForce) {
     let seen = agent.lease.register.borrow();
     let released = |register: &Register| register.released && register.term == in_force.term;
     if seen.as_ref().is_some_and(|seen| released(&seen.lease.register)) {
-        agent.lease.promises.lift(in_force.term);
+        agent.lease.failsafe_acks.lift(in_force.term);
     }
 }

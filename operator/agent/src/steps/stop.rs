@@ -60,16 +60,16 @@ const CONTROL_BEFORE_TAKEOVER: Duration = Duration::from_millis(500);
 /// How long a pod that ends may take to bring the last of its WAL into the archive: nobody waits for it any more.
 const LAST_ARCHIVING: Duration = Duration::from_secs(5);
 
-/// Stops the server as if the machine had lost power, and gives up the tenure.
+/// Stops the server as if the machine had lost power, and gives up the leadership.
 pub async fn stop_now(agent: &Agent, why: &str) {
     tracing::warn!(why, "stopping PostgreSQL at once");
     agent.server.postgres.stop(StopMode::Immediate, Duration::ZERO).await;
-    end_tenure(agent);
+    end_leadership(agent);
     agent.board.set_phase(Phase::Stopped, why);
 }
 
 /// No process is left that could take a write: nothing more to renew or to fence.
-fn end_tenure(agent: &Agent) {
+fn end_leadership(agent: &Agent) {
     agent.server.set_role(None);
     // Not only with the next sample: the operator leaves the label to a primary that it knows to be down.
     status::show_silence(&agent.board);
@@ -267,19 +267,19 @@ fn has_successor(register: &Register) -> bool {
 /// does not answer, and the client tries again after a second.
 pub async fn shut_down(agent: &Agent) {
     agent.board.update(|status| status.is_ending = true);
-    let tenure = *agent.lease.tenure.borrow();
+    let leadership = *agent.lease.leadership.borrow();
     let last = agent.board.status().history.zip(agent.server.sample().map(|sample| sample.segment_bytes));
     let is_open = agent.server.admission.is_open(agent.server.postgres.generation());
     let began = Instant::now();
-    if tenure.is_some() && timeout(LAST_CHECKPOINT, prepare_stop(agent)).await.is_err() {
+    if leadership.is_some() && timeout(LAST_CHECKPOINT, prepare_stop(agent)).await.is_err() {
         tracing::info!("the checkpoint before the stop goes on during the stop");
     }
-    if tenure.is_some() && is_open && is_spared(agent) {
+    if leadership.is_some() && is_open && is_spared(agent) {
         serve_until(agent, began + ROUTES_CHANGE_AFTER_DELETION).await;
     }
     await_dismissal(agent).await;
     let limit = agent.timeouts.pod_end.saturating_sub(began.elapsed());
-    let mode = if tenure.is_some() && agent.config().outside_replica.is_some() {
+    let mode = if leadership.is_some() && agent.config().outside_replica.is_some() {
         StopMode::ForOutsideReplica
     } else {
         StopMode::Fast
@@ -290,7 +290,7 @@ pub async fn shut_down(agent: &Agent) {
         .lease
         .known()
         .filter(|register| agent.lease.still_holds(register, register.term) && is_promotion(register));
-    if let Some(term) = tenure.map(|tenure| tenure.term).or(given.map(|register| register.term))
+    if let Some(term) = leadership.map(|leadership| leadership.term).or(given.map(|register| register.term))
         && let Err(error) = agent.lease.release(term, find_shutdown(agent, control.as_ref())).await
     {
         tracing::warn!(error = %error, "failed to release the Lease; a failover has to wait until it expires");
@@ -300,10 +300,10 @@ pub async fn shut_down(agent: &Agent) {
         // Of a timeline that nobody follows yet nothing is archived.
         let shared = history.ancestors.last().map_or(Lsn(0), |entry| entry.switch_lsn);
         let upto = if is_open { end } else { end.min(shared) };
-        let rest = backlog::bring_rest(agent, (history, upto), segment_bytes, false, LAST_ARCHIVING);
+        let rest = backlog::archive_remaining_wal(agent, (history, upto), segment_bytes, false, LAST_ARCHIVING);
         Box::pin(rest).await.unwrap_or_else(|error| backlog::warn_of(&error));
     }
-    if tenure.is_some() && is_spared(agent) {
+    if leadership.is_some() && is_spared(agent) {
         sleep_until(gone_at).await;
     }
 }
@@ -369,11 +369,11 @@ async fn keep_excusing(agent: &Agent) {
     }
 }
 
-/// Stops the server so that each connected replica has everything, and gives up the tenure; a primary's control data where it is
+/// Stops the server so that each connected replica has everything, and gives up the leadership; a primary's control data where it is
 /// known. Where a replica can take over without a clean stop, a slow one does not keep the clients waiting.
 async fn stop_cleanly(agent: &Agent, why: &str, mode: StopMode, limit: Duration) -> Option<ControlData> {
-    let tenure = *agent.lease.tenure.borrow();
-    let known = agent.lease.known().zip(agent.server.last_sample()).filter(|_| tenure.is_some());
+    let leadership = *agent.lease.leadership.borrow();
+    let known = agent.lease.known().zip(agent.server.last_sample()).filter(|_| leadership.is_some());
     let is_replaceable = known.is_some_and(|(register, sample)| {
         has_successor(&register) && may_cut_stop_short(&register, &sample.standbys, agent.config().may_write_alone)
     });
@@ -383,8 +383,8 @@ async fn stop_cleanly(agent: &Agent, why: &str, mode: StopMode, limit: Duration)
     }
     agent.board.set_phase(Phase::Stopped, why);
     stop_in_mode(agent, mode, if is_replaceable { limit.min(agent.timeouts.stop) } else { limit }).await;
-    end_tenure(agent);
-    tenure?;
+    end_leadership(agent);
+    leadership?;
     read_last_control(agent, if is_replaceable { CONTROL_BEFORE_TAKEOVER } else { agent.timeouts.stop }).await
 }
 

@@ -14,9 +14,9 @@ use crate::{
         UpgradeError, finish::finish, helper::Errand, meeting_place, notes::read_warnings, run_errand,
         server::PrivateServer,
     },
+    leadership::keep::renew,
     postgres::{binaries::Binaries, config::observe_major, process::StopMode},
     state::{agent::Agent, error::StepError},
-    tenure::keep::renew,
     volume::{VolumeError, folders::exists, local_state::LocalState, upgrade::Volume, upgrade_record::Record},
 };
 

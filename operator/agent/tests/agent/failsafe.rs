@@ -1,4 +1,4 @@
-//! The API server is away: a primary goes on by the word of its peers and no longer, and whoever vouched does not seal.
+//! The API server is away: a primary goes on as long as its peers acknowledge it, and whoever has done so does not seal.
 
 use std::time::Duration;
 
@@ -59,25 +59,25 @@ async fn a_primary_goes_on_by_the_word_of_its_voter_which_does_not_seal_before_t
     let (line, status) = second.ask(cluster.root.path(), "operator", "GET", "/v1/status", "").await;
     assert!(line.contains("200") && status.contains("\"vouch\":{\"term\":1"), "{line} {status}");
 
-    // A failover that begins now is held up, also over a restart of the peer, and the peer vouches no more.
+    // A failover that begins now is held up, also over a restart of the peer, and the peer gives no further acknowledgement.
     let body = r#"{"term":2}"#;
     let (line, why) = second.ask(cluster.root.path(), "operator", "POST", "/v1/seal", body).await;
     assert!(line.contains("409") && why.contains("confirmed the primary of term 1"), "{line} {why}");
     second.terminate().await;
     let second = cluster.start("c-1", "uid-1");
-    assert!(matches!(seal(&second.agent, Term(2)).await, Err(SealError::PromiseInForce(_))));
+    assert!(matches!(seal(&second.agent, Term(2)).await, Err(SealError::AckInForce(_))));
     let report = loop {
         match seal(&second.agent, Term(2)).await {
             Ok(report) => break report,
-            Err(SealError::PromiseInForce(_)) => sleep(Duration::from_millis(50)).await,
+            Err(SealError::AckInForce(_)) => sleep(Duration::from_millis(50)).await,
             Err(error) => panic!("{error}"),
         }
-        assert!(began.elapsed() < TIMEOUT, "the promise does not lapse");
+        assert!(began.elapsed() < TIMEOUT, "the acknowledgement does not lapse");
     };
     let killed_by = deadline.get().plus_millis(1_000);
     assert!(Boottime::now() > killed_by, "sealed while the old primary may still run");
     assert_eq!(report.sealed_term, Term(2));
-    let (line, why) = second.ask(cluster.root.path(), "replication", "POST", "/v1/vouch", VOUCH).await;
+    let (line, why) = second.ask(cluster.root.path(), "replication", "POST", "/v1/vouch", FAILSAFE_REQUEST).await;
     assert!(line.contains("409"), "{line} {why}");
     assert!(deadline.has_passed());
     first.terminate().await;
@@ -106,7 +106,7 @@ async fn a_voter_that_misses_one_question_is_asked_again_in_time() {
     second.terminate().await;
 }
 
-const VOUCH: &str = r#"{"term":1,"pod":"c-0","podUid":"uid-0","forMs":5000}"#;
+const FAILSAFE_REQUEST: &str = r#"{"term":1,"pod":"c-0","podUid":"uid-0","forMs":5000}"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_its_voter_a_primary_does_not_go_on_and_renews_at_once_when_the_api_server_is_back() {
@@ -135,12 +135,12 @@ async fn without_its_voter_a_primary_does_not_go_on_and_renews_at_once_when_the_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn vouching_is_for_the_holder_alone_and_for_the_clusters_own_instances() {
+async fn failsafe_acks_are_for_the_holder_alone_and_for_the_clusters_own_instances() {
     let cluster = cluster(2);
     let (first, second, _) = bring_up(&cluster).await;
     let root = cluster.root.path();
     for (body, code) in [
-        (VOUCH, "200"),
+        (FAILSAFE_REQUEST, "200"),
         (r#"{"term":1,"pod":"c-0","podUid":"a twin","forMs":5000}"#, "409"),
         (r#"{"term":1,"pod":"c-1","podUid":"uid-1","forMs":5000}"#, "400"),
         (r#"{"term":1,"pod":"c-0","podUid":"uid-0","forMs":60001}"#, "400"),
@@ -148,15 +148,16 @@ async fn vouching_is_for_the_holder_alone_and_for_the_clusters_own_instances() {
         let (line, why) = second.ask(root, "replication", "POST", "/v1/vouch", body).await;
         assert!(line.contains(code), "{body}: {line} {why}");
     }
-    let (line, _) = first.ask(root, "replication", "POST", "/v1/vouch", VOUCH.replace("c-0", "c-1").as_str()).await;
-    assert!(line.contains("409"), "a primary vouches for nobody: {line}");
-    let (line, _) = first.ask(root, "tls", "POST", "/v1/vouch", VOUCH).await;
+    let (line, _) =
+        first.ask(root, "replication", "POST", "/v1/vouch", FAILSAFE_REQUEST.replace("c-0", "c-1").as_str()).await;
+    assert!(line.contains("409"), "a primary acknowledges nobody: {line}");
+    let (line, _) = first.ask(root, "tls", "POST", "/v1/vouch", FAILSAFE_REQUEST).await;
     assert!(line.contains("403"), "{line}");
     // What the API server says counts for more than what a holder asks for.
     cluster.register.edit(|register| register.seal_term = Term(2));
     let refused = async {
         loop {
-            let (line, why) = second.ask(root, "replication", "POST", "/v1/vouch", VOUCH).await;
+            let (line, why) = second.ask(root, "replication", "POST", "/v1/vouch", FAILSAFE_REQUEST).await;
             if line.contains("409") {
                 return why;
             }

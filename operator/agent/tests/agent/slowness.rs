@@ -5,10 +5,10 @@ use std::sync::Arc;
 use nix::sys::signal::{Signal, kill};
 use pgherd_agent::{
     base::{clock::Boottime, status_board::Board},
+    leadership::keep::{keep_renewing, renew},
     lease::store::MemoryRegister,
     postgres::{sql::Session, stray},
     process::run::assemble,
-    tenure::keep::{keep_renewing, renew},
 };
 use pgherd_core::{
     agent_api::{Phase, SlowPart},

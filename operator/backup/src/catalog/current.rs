@@ -1,4 +1,4 @@
-//! `current.json` and `knocks/`, beside the databases of one cluster's name. See [`pgherd_core::backup::resume`].
+//! `current.json` and the liveness probes in `knocks/`, beside the databases of one cluster's name. See [`pgherd_core::backup::resume`].
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::{
     store::{ObjectStore, PutOutcome, StoreError},
 };
 
-/// Only the names of a knock and of its answer matter, but some stores take an empty object for a folder.
+/// Only the names of a liveness probe and of its answer matter, but some stores take an empty object for a folder.
 const NO_CONTENT: Bytes = Bytes::from_static(b"{}");
 
 /// `PREFIX/CLUSTER/` in a store.
@@ -76,40 +76,41 @@ impl ClusterFolder {
         Deleter::Writer.delete(&self.store, &self.location, &self.current_key()).await
     }
 
-    /// Writes the knock of a newcomer, unless it is there.
-    pub async fn knock(&self, uid: &str) -> Result<PutOutcome, StoreError> {
-        let key = self.knock_key(uid);
+    /// Writes the liveness probe of a newcomer, unless it is there.
+    pub async fn send_liveness_probe(&self, uid: &str) -> Result<PutOutcome, StoreError> {
+        let key = self.liveness_probe_key(uid);
         if self.store.head(&key).await?.is_some() {
             return Ok(PutOutcome::Exists);
         }
         self.store.put(&key, NO_CONTENT).await.map(|()| PutOutcome::Created)
     }
 
-    pub async fn delete_knock(&self, uid: &str) -> Result<(), StoreError> {
-        Deleter::Writer.delete(&self.store, &self.location, &self.knock_key(uid)).await
+    pub async fn delete_liveness_probe(&self, uid: &str) -> Result<(), StoreError> {
+        Deleter::Writer.delete(&self.store, &self.location, &self.liveness_probe_key(uid)).await
     }
 
     /// The UIDs of the newcomers that have no answer yet.
-    pub async fn list_knocks(&self) -> Result<Vec<String>, StoreError> {
-        let objects = self.store.list(&ObjectKind::Knock.folder(&self.location)).await?;
+    pub async fn list_liveness_probes(&self) -> Result<Vec<String>, StoreError> {
+        let objects = self.store.list(&ObjectKind::LivenessProbe.folder(&self.location)).await?;
         let list_uids = |kind: ObjectKind| -> BTreeSet<&str> {
             let of_kind = objects.iter().filter(|(key, _)| ObjectKind::of(&self.location, key) == Some(kind));
             of_kind.filter_map(|(key, _)| kind.find_name(&self.location, key)).collect()
         };
-        let (knocks, refused) = (list_uids(ObjectKind::Knock), list_uids(ObjectKind::KnockRefusal));
-        Ok(knocks.difference(&refused).map(ToString::to_string).collect())
+        let (liveness_probes, refused) =
+            (list_uids(ObjectKind::LivenessProbe), list_uids(ObjectKind::LivenessProbeRefusal));
+        Ok(liveness_probes.difference(&refused).map(ToString::to_string).collect())
     }
 
     pub async fn refuse(&self, uid: &str) -> Result<(), StoreError> {
-        self.store.put(&ObjectKind::KnockRefusal.key_of(&self.location, uid), NO_CONTENT).await
+        self.store.put(&ObjectKind::LivenessProbeRefusal.key_of(&self.location, uid), NO_CONTENT).await
     }
 
     pub async fn is_refused(&self, uid: &str) -> Result<bool, StoreError> {
-        Ok(self.store.head(&ObjectKind::KnockRefusal.key_of(&self.location, uid)).await?.is_some())
+        Ok(self.store.head(&ObjectKind::LivenessProbeRefusal.key_of(&self.location, uid)).await?.is_some())
     }
 
-    fn knock_key(&self, uid: &str) -> String {
-        ObjectKind::Knock.key_of(&self.location, uid)
+    fn liveness_probe_key(&self, uid: &str) -> String {
+        ObjectKind::LivenessProbe.key_of(&self.location, uid)
     }
 
     fn current_key(&self) -> String {

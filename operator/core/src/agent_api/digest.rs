@@ -20,7 +20,7 @@ impl InstanceStatus {
     /// A hash of everything but the figures that move while all is well. Only digests of one process can be compared.
     #[must_use]
     pub fn digest(&self) -> u64 {
-        let mut steady = Self { silence: None, promise: None, digest: None, ..self.clone() };
+        let mut steady = Self { silence: None, failsafe_ack: None, digest: None, ..self.clone() };
         (steady.received_lsn, steady.replayed_lsn) = (Lsn::ZERO, Lsn::ZERO);
         for standby in &mut steady.standbys {
             (standby.flush_lsn, standby.replay_lsn) = (Lsn::ZERO, Lsn::ZERO);

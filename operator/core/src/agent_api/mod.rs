@@ -6,6 +6,7 @@ mod content;
 mod data_source;
 mod digest;
 mod empty_start;
+mod failsafe_and_seal;
 mod health;
 mod indexes;
 mod initdb;
@@ -15,7 +16,6 @@ mod moving_in;
 pub mod paths;
 mod pooler;
 mod pooler_status;
-mod promise;
 mod restore;
 mod resume;
 mod scripts;
@@ -43,6 +43,7 @@ pub use content::{Defect, VolumeContent};
 pub use data_source::DataSource;
 pub use digest::HEARTBEAT;
 pub use empty_start::{EmptyStartRefusal, FoundBackups};
+pub use failsafe_and_seal::{FailsafeAck, FailsafeRequest, SealReport, SealRequest};
 pub use health::{
     Health, Incident, Lockout, NOTICEABLE_LAG_MS, ReplayBlocker, Replayed, ReplicaLag, VolumeFault, Wraparound,
 };
@@ -61,9 +62,8 @@ pub use pooler::{POOLER_ROLE, PoolerConfig, PoolerPeers, PoolerTarget, RESET_ALW
 pub use pooler_status::{
     POOLER_STATUS_PATH, ParameterFault, ParameterRecord, PoolName, PoolerStatus, REACH_PATH, Reach, RefusedParameter,
 };
-pub use promise::{Promise, PromiseRequest, SealReport, SealRequest};
 pub use restore::{RestoreAnswer, RestoreQuestion};
-pub use resume::{KNOCK_INTERVAL_MS, Presence, ResumeConfig, ResumeStatus, Standing};
+pub use resume::{LIVENESS_PROBE_INTERVAL_MS, Presence, ResumeConfig, ResumeStatus, Standing};
 pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRecord, ScriptRepeat, ScriptsReport, ScriptsRequest};
 pub use slots::SlotState;
 pub use slowness::{SlowPart, Slowness};

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::EmptyStartRefusal;
 use crate::backup::resume::ResumeBlocker;
 
-/// A living cluster looks for knocks this often, in milliseconds. Newcomers of later versions rely on it, so it must never grow.
-pub const KNOCK_INTERVAL_MS: u64 = 30_000;
+/// A living cluster looks for liveness probes this often, in milliseconds. Newcomers of later versions rely on it, so it must never grow.
+pub const LIVENESS_PROBE_INTERVAL_MS: u64 = 30_000;
 
 /// The settings of a cluster that has the field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub struct ResumeConfig {
     pub is_migrating: bool,
     /// What `current.json` has to say.
     pub presence: Presence,
-    /// [`KNOCK_INTERVAL_MS`], except in tests. All waits of a takeover are derived from it.
+    /// [`LIVENESS_PROBE_INTERVAL_MS`], except in tests. All waits of a takeover are derived from it.
     pub interval_ms: u64,
 }
 
@@ -31,7 +31,7 @@ impl Default for ResumeConfig {
             restores_anyway: false,
             is_migrating: false,
             presence: Presence::Serving,
-            interval_ms: KNOCK_INTERVAL_MS,
+            interval_ms: LIVENESS_PROBE_INTERVAL_MS,
         }
     }
 }
@@ -39,11 +39,12 @@ impl Default for ResumeConfig {
 /// What a cluster tells newcomers about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Presence {
-    /// It answers every knock, so silence means that it is lost.
+    /// It answers every liveness probe, so silence means that it is lost.
     Serving,
     /// It hibernates or is demoted, so silence means nothing.
-    Resting,
-    /// It has no record, so nobody takes over. One of its agents is too old to answer a knock.
+    #[serde(rename = "Resting")]
+    CleanShutdown,
+    /// It has no record, so nobody takes over. One of its agents is too old to answer a liveness probe.
     Withheld,
 }
 
@@ -69,8 +70,9 @@ pub struct ResumeStatus {
 pub enum Standing {
     /// It does.
     Serving,
-    /// It does, and says that the cluster rests.
-    Resting,
+    /// It does, and has the clean-shutdown marker.
+    #[serde(rename = "Resting")]
+    CleanShutdown,
     /// It names the database with this system identifier.
     OtherDatabase(String),
     /// Another cluster owns the archive.

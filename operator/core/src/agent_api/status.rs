@@ -11,8 +11,8 @@ use super::{
     DataSource,
     archive::ArchiveStatus,
     content::VolumeContent,
+    failsafe_and_seal::FailsafeAck,
     health::Health,
-    promise::Promise,
     resume::ResumeStatus,
     slowness::Slowness,
     standby::{FollowerStatus, TokenFate},
@@ -288,9 +288,9 @@ pub struct InstanceStatus {
     /// Faults that clients notice although PostgreSQL runs.
     #[serde(default)]
     pub health: Health,
-    /// The promise in force not to take part in a failover against the holder; none once it has run out.
+    /// The failsafe acknowledgement in force, which rules out a failover against the holder; none once it has run out.
     #[serde(default, rename = "vouch", skip_serializing_if = "Option::is_none")]
-    pub promise: Option<Promise>,
+    pub failsafe_ack: Option<FailsafeAck>,
     /// On a primary: clients are let in. A restarted or promoted primary waits with that until W voters have what it
     /// had at that moment.
     #[serde(default)]

@@ -1,6 +1,6 @@
 //! `spec.backup.restoreOnCreate`: whether a new cluster starts empty, or *resumes* the database that the object store holds under its name.
-//! The new cluster is the *newcomer*. It *knocks*, and takes over the archive unless the cluster that owns it refuses.
-//! docs/developers/decisions.md, no. 7, explains the protocol.
+//! The new cluster is the *newcomer*. It writes a *liveness probe* into the store, and takes over the archive unless the cluster that owns
+//! it refuses. docs/developers/decisions.md, no. 7, explains the protocol.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +23,8 @@ pub struct CurrentDatabase {
     #[serde(default)]
     pub other_systems: BTreeSet<String>,
     /// The cluster hibernates or is demoted.
-    #[serde(default)]
-    pub resting: bool,
+    #[serde(rename = "resting", default)]
+    pub clean_shutdown: bool,
     /// A reverted manifest must not run these restores again, also after all volumes were lost.
     #[serde(default, skip_serializing_if = "UsedRestores::is_empty")]
     pub used_restores: UsedRestores,
@@ -46,7 +46,7 @@ pub struct Findings {
     pub systems: BTreeSet<String>,
     /// `current.json`.
     pub current: Option<CurrentDatabase>,
-    /// A cluster has refused a knock of this newcomer, however long ago.
+    /// A cluster has refused a liveness probe of this newcomer, however long ago.
     pub is_refused: bool,
     /// An earlier attempt of this newcomer has taken over the archive.
     pub is_owner: bool,
@@ -77,7 +77,7 @@ pub enum ResumeBlocker {
         "the object store holds data of this name, but no current.json says which database to restore: restore it by spec.bootstrap.recovery instead, or set another spec.backup.objectStore.prefix to start empty"
     )]
     NoRecord,
-    /// The owner has refused the knock.
+    /// The owner has refused the liveness probe.
     #[error(
         "another cluster of this name was running and uses this archive: set another spec.backup.objectStore.prefix to start empty. If that cluster has been lost since, delete this PostgresCluster and create it again"
     )]
@@ -100,11 +100,12 @@ pub enum ResumeBlocker {
 /// Why a restore may be the wrong thing to do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Doubt {
-    /// See [`CurrentDatabase::resting`].
+    /// See [`CurrentDatabase::clean_shutdown`].
     #[error(
         "the cluster that owns this archive was hibernated or demoted, so it may still exist, or its standby may have been promoted"
     )]
-    Resting,
+    #[serde(rename = "Resting")]
+    CleanShutdown,
     /// See [`CurrentDatabase::other_systems`].
     #[error("the object store also holds the database {0}, which may be newer than the one that current.json names")]
     OtherDatabase(String),
@@ -141,8 +142,8 @@ pub fn decide_start(config: &ResumeConfig, found: &Findings) -> Result<Start, Re
         Some(_) if config.is_migrating => return Err(ResumeBlocker::Migration),
         Some(current) => current,
     };
-    if current.resting {
-        Doubt::Resting.settle(config)?;
+    if current.clean_shutdown {
+        Doubt::CleanShutdown.settle(config)?;
     }
     if let Some(other) = found.systems.difference(&current.other_systems).find(|id| **id != current.system_id) {
         Doubt::OtherDatabase(other.clone()).settle(config)?;
@@ -187,7 +188,8 @@ mod tests {
         let (usual, restore) = (ResumeConfig::default(), Ok(Start::Restore(current())));
         let always = ResumeConfig { may_start_empty: false, ..usual.clone() };
         let migrating = ResumeConfig { is_migrating: true, ..usual.clone() };
-        let (recorded, resting) = (found(&["5", "7"], Some(current())), CurrentDatabase { resting: true, ..current() });
+        let (recorded, clean_shutdown) =
+            (found(&["5", "7"], Some(current())), CurrentDatabase { clean_shutdown: true, ..current() });
         for (config, found, expected) in [
             (&usual, found(&[], None), Ok(Start::Empty)),
             (&migrating, found(&[], None), Ok(Start::Empty)),
@@ -200,7 +202,7 @@ mod tests {
             (&migrating, recorded.clone(), Err(ResumeBlocker::Migration)),
             (&usual, Findings { is_refused: true, ..recorded.clone() }, Err(ResumeBlocker::InUse)),
             (&usual, Findings { is_refused: true, is_owner: true, ..recorded.clone() }, restore.clone()),
-            (&usual, found(&["7"], Some(resting)), Err(ResumeBlocker::Doubt(Doubt::Resting))),
+            (&usual, found(&["7"], Some(clean_shutdown)), Err(ResumeBlocker::Doubt(Doubt::CleanShutdown))),
             (&usual, found(&["7", "9"], Some(current())), Err(ResumeBlocker::Doubt(Doubt::OtherDatabase("9".into())))),
         ] {
             assert_eq!(decide_start(config, &found), expected, "{found:?}");

@@ -9,8 +9,8 @@ const KILL_MS: u64 = 1_000;
 
 /// For how many milliseconds after this observation the winner of an election must not be promoted yet.
 ///
-/// The fence counts from before the last renewal, and no renewal succeeds after the seal. A voter's promise can move the fence too, but
-/// that voter seals only after the later deadline has passed.
+/// The fence counts from before the last renewal, and no renewal succeeds after the seal. A voter's failsafe acknowledgement can move the
+/// fence too, but that voter seals only after the later deadline has passed.
 #[must_use]
 pub fn find_fence_wait_ms(
     mode: Mode,

@@ -11,10 +11,10 @@ use super::{
     view::{ClusterView, PodView},
 };
 use crate::{
-    agent_api::{InstanceStatus, Promise, Timings},
+    agent_api::{FailsafeAck, InstanceStatus, Timings},
     cluster::{
         election::{ElectionBlocker, pod_order},
-        failsafe::is_promised,
+        failsafe::is_acknowledged,
         register::{Holder, Voter},
     },
 };
@@ -90,8 +90,8 @@ pub enum Suspicion {
 
 /// Decides whether the holder is suspected. `delay_ms` is the user's `failover.delay`.
 ///
-/// While the API server is away from the holder, its peers may promise not to seal: as long as nobody could be elected
-/// without those who promised, the holder is watched and keeps its label.
+/// While the API server is away from the holder, its peers may give failsafe acknowledgements: as long as nobody could be elected
+/// without those peers, the holder is watched and keeps its label.
 ///
 /// The quick reasons (silent, pod gone) count only while every set in force has W > 0: then the seal, not the time,
 /// keeps an old primary from acknowledging. Without a quorum only the holder's own word or its Lease counts. Where the successor has to
@@ -109,7 +109,7 @@ pub fn decide_suspicion(
     };
     let watch = HolderWatch { view, holder, observation, timings, delay_ms, mode };
     match watch.reason() {
-        Some((reason, _)) if watch.is_promised(reason) => watch.watch_vouched(reason),
+        Some((reason, _)) if watch.is_acknowledged(reason) => watch.watch_acknowledged(reason),
         Some((reason, detect_ms)) if watch.is_data_in_doubt() => Suspicion::Suspect { reason, detect_ms },
         Some((reason, _)) if !watch.others_exist() => watch.restart(reason),
         Some((reason, detect_ms)) if watch.can_elect() => Suspicion::Suspect { reason, detect_ms },
@@ -170,27 +170,28 @@ impl HolderWatch<'_> {
         heard.filter(|heard| heard.upstream == self.holder.pod).map(|heard| heard.ms).min()
     }
 
-    /// The promises in force keep anybody else from being elected. The holder's own word counts for more, and so does a
+    /// The failsafe acknowledgements in force keep anybody else from being elected. The holder's own word counts for more, and so does a
     /// pod that is gone for the take-over time: nothing leads to it any more.
-    fn is_promised(&self, reason: SuspicionReason) -> bool {
+    fn is_acknowledged(&self, reason: SuspicionReason) -> bool {
         let gone = self.view.holder_pod().is_none() && self.observation.lease_unchanged_ms() >= self.take_over_ms();
         if reason == SuspicionReason::Released || gone {
             return false;
         }
-        let promises: Vec<Promise> = self.promising().filter_map(|status| status.promise.clone()).collect();
-        is_promised(self.view.register, &promises)
+        let failsafe_acks: Vec<FailsafeAck> =
+            self.acknowledging().filter_map(|status| status.failsafe_ack.clone()).collect();
+        is_acknowledged(self.view.register, &failsafe_acks)
     }
 
-    /// The other instances that answer and vouch for the holder of this term.
-    fn promising(&self) -> impl Iterator<Item = &InstanceStatus> {
+    /// The other instances that answer and acknowledge the holder of this term.
+    fn acknowledging(&self) -> impl Iterator<Item = &InstanceStatus> {
         let term = self.view.register.term;
-        let is_in_force = move |promise: &Promise| promise.term == term && promise.remaining_ms > 0;
-        self.view.others().filter(move |status| status.promise.as_ref().is_some_and(is_in_force))
+        let is_in_force = move |failsafe_ack: &FailsafeAck| failsafe_ack.term == term && failsafe_ack.remaining_ms > 0;
+        self.view.others().filter(move |status| status.failsafe_ack.as_ref().is_some_and(is_in_force))
     }
 
-    /// The promises run out by themselves when the holder does not ask again; each reconcile sees them anew.
-    fn watch_vouched(&self, reason: SuspicionReason) -> Suspicion {
-        let pods: Vec<&str> = self.promising().map(|status| status.pod.as_str()).collect();
+    /// The failsafe acknowledgements run out by themselves when the holder does not ask again; each reconcile sees them anew.
+    fn watch_acknowledged(&self, reason: SuspicionReason) -> Suspicion {
+        let pods: Vec<&str> = self.acknowledging().map(|status| status.pod.as_str()).collect();
         let why = format!("{reason}, but {} goes on as primary, confirmed by {}", self.holder.pod, pods.join(", "));
         Suspicion::Watching { why, recheck_after_ms: Some(self.timings.renew_ms / 2) }
     }

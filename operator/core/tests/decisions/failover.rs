@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     agent_api::{
-        ArchiveFinding, InstanceStatus, Phase, Promise, Receiver, SealReport, SlowPart, Slowness, Standby, Timings,
+        ArchiveFinding, FailsafeAck, InstanceStatus, Phase, Receiver, SealReport, SlowPart, Slowness, Standby, Timings,
         UpstreamSilence,
     },
     cluster::{
@@ -77,10 +77,10 @@ impl Scene {
         view.status = None;
     }
 
-    fn promise(&mut self, ordinal: u32, term: u64, remaining_ms: u64) {
+    fn failsafe_ack(&mut self, ordinal: u32, term: u64, remaining_ms: u64) {
         let view = self.pods.get_mut(&format!("c-{ordinal}")).expect("the pod");
         if let Some(status) = &mut view.status {
-            status.promise = Some(Promise { term: Term(term), member: status.member.clone(), remaining_ms });
+            status.failsafe_ack = Some(FailsafeAck { term: Term(term), member: status.member.clone(), remaining_ms });
         }
     }
 
@@ -182,21 +182,24 @@ fn an_unchanged_lease_is_suspected_after_the_take_over_time_and_the_delay() {
 }
 
 #[test]
-fn a_primary_that_its_peers_vouch_for_keeps_its_label_until_the_promises_lapse() {
+fn a_primary_keeps_its_label_until_the_failsafe_acks_of_its_peers_lapse() {
     for acks in [0, 1] {
         let mut scene = Scene::new(acks);
         scene.lease_ms = 60_000;
-        scene.promise(1, 2, 1);
+        scene.failsafe_ack(1, 2, 1);
         assert_eq!(scene.step(None), Step::Nothing, "who serves is not worth a word");
         scene.lose(0);
         match scene.step(None) {
             Step::Wait { why, .. } => assert!(why.contains("confirmed by c-1"), "{why}"),
             other => panic!("{other:?}"),
         }
-        scene.promise(1, 2, 0);
+        scene.failsafe_ack(1, 2, 0);
         assert!(matches!(scene.step(None), Step::Seal { reason: SuspicionReason::LeaseExpired, .. }));
-        scene.promise(1, 1, 9_000);
-        assert!(matches!(scene.step(None), Step::Seal { .. }), "a promise to an earlier term says nothing");
+        scene.failsafe_ack(1, 1, 9_000);
+        assert!(
+            matches!(scene.step(None), Step::Seal { .. }),
+            "a failsafe acknowledgement to an earlier term says nothing"
+        );
     }
 }
 
@@ -205,27 +208,27 @@ fn vouchers_that_an_election_can_do_without_do_not_hold_it_up() {
     let mut scene = Scene::new(2);
     scene.register.quorum.voters.push(Voter { member: member(3), pod: "c-3".into() });
     scene.lease_ms = 12_000;
-    scene.promise(1, 2, 9_000);
+    scene.failsafe_ack(1, 2, 9_000);
     assert!(matches!(scene.suspicion(), Suspicion::Suspect { reason: SuspicionReason::LeaseExpired, .. }));
-    scene.promise(2, 2, 9_000);
+    scene.failsafe_ack(2, 2, 9_000);
     assert!(matches!(scene.suspicion(), Suspicion::Watching { .. }));
 }
 
 #[test]
-fn a_released_lease_is_suspected_whoever_vouches() {
+fn a_released_lease_is_suspected_despite_failsafe_acks() {
     let mut scene = Scene::new(1);
-    scene.promise(1, 2, 9_000);
+    scene.failsafe_ack(1, 2, 9_000);
     scene.register.released = true;
     assert_eq!(scene.suspicion(), Suspicion::Suspect { reason: SuspicionReason::Released, detect_ms: 0 });
 }
 
 #[test]
-fn a_silent_or_vanished_primary_that_is_vouched_for_is_watched_but_nothing_leads_to_a_vanished_pod_for_ever() {
+fn a_silent_or_vanished_primary_with_failsafe_acks_is_watched_but_nothing_leads_to_a_vanished_pod_for_ever() {
     let mut scene = Scene::new(1);
     scene.lose(0);
     scene.silence(9_000);
     scene.unreachable_ms = 9_000;
-    scene.promise(2, 2, 9_000);
+    scene.failsafe_ack(2, 2, 9_000);
     assert!(matches!(scene.suspicion(), Suspicion::Watching { .. }));
     scene.pods.remove("c-0");
     assert!(matches!(scene.suspicion(), Suspicion::Watching { .. }));

@@ -1,13 +1,13 @@
-//! Properties of going on by promises, against the election itself: while the holder may go on, nobody else can be
-//! elected by any answers of those who did not promise; and one promise fewer would not do.
+//! Properties of going on by failsafe acknowledgements, against the election itself: while the holder may go on, nobody else can be
+//! elected by any answers of those who did not acknowledge; and one acknowledgement fewer would not do.
 
 use std::collections::BTreeSet;
 
 use pgherd_core::{
-    agent_api::{ArchiveFinding, Promise, SealReport},
+    agent_api::{ArchiveFinding, FailsafeAck, SealReport},
     cluster::{
         election::{Election, ElectionRules, elect},
-        failsafe::{Failsafe, PeerPromise, build_others, is_promised, may_go_on},
+        failsafe::{Failsafe, PeerAck, build_others, is_acknowledged, may_go_on},
         register::{Holder, MemberId, Register, Term, Voter, VoterSet},
     },
     postgres::{
@@ -48,15 +48,15 @@ fn register() -> impl Strategy<Value = Register> {
     })
 }
 
-fn promise(ordinal: u32) -> Promise {
-    Promise { term: Term(3), member: Some(member(ordinal)), remaining_ms: 10_000 }
+fn failsafe_ack(ordinal: u32) -> FailsafeAck {
+    FailsafeAck { term: Term(3), member: Some(member(ordinal)), remaining_ms: 10_000 }
 }
 
-fn goes_on(register: &Register, promising: &BTreeSet<u32>) -> bool {
-    let promise = |ordinal: &u32| PeerPromise { pod: format!("c-{ordinal}"), promise: promise(*ordinal) };
-    let promises: Vec<PeerPromise> = promising.iter().map(promise).collect();
+fn goes_on(register: &Register, acknowledging: &BTreeSet<u32>) -> bool {
+    let failsafe_ack = |ordinal: &u32| PeerAck { pod: format!("c-{ordinal}"), failsafe_ack: failsafe_ack(*ordinal) };
+    let failsafe_acks: Vec<PeerAck> = acknowledging.iter().map(failsafe_ack).collect();
     let others = build_others(register, "c", INSTANCES, &[], "c-0");
-    may_go_on(&Failsafe { register, others: &others, promises: &promises, at_least_ms: 10_000 }).is_ok()
+    may_go_on(&Failsafe { register, others: &others, failsafe_acks: &failsafe_acks, at_least_ms: 10_000 }).is_ok()
 }
 
 /// The election that these would be in, once the register is sealed.
@@ -78,9 +78,9 @@ fn is_elected(register: &Register, sealing: &BTreeSet<u32>, lsn: u64) -> bool {
     matches!(elect(&sealed, &reports, ElectionRules::default()), Election::Winner { .. })
 }
 
-/// Everybody but the holder and those who promised.
-fn rest(promising: &BTreeSet<u32>) -> BTreeSet<u32> {
-    (1..INSTANCES).filter(|ordinal| !promising.contains(ordinal)).collect()
+/// Everybody but the holder and those who have acknowledged.
+fn rest(acknowledging: &BTreeSet<u32>) -> BTreeSet<u32> {
+    (1..INSTANCES).filter(|ordinal| !acknowledging.contains(ordinal)).collect()
 }
 
 fn others() -> impl Strategy<Value = BTreeSet<u32>> {
@@ -92,43 +92,43 @@ proptest! {
 
     #[test]
     fn while_the_holder_goes_on_nobody_else_can_be_elected(
-        register in register(), promising in others(), answering in others(), lsn in 1_u64..100,
+        register in register(), acknowledging in others(), answering in others(), lsn in 1_u64..100,
     ) {
-        if goes_on(&register, &promising) {
-            let sealing: BTreeSet<u32> = answering.intersection(&rest(&promising)).copied().collect();
-            prop_assert!(!is_elected(&register, &sealing, lsn), "{register:?} {promising:?} {sealing:?}");
+        if goes_on(&register, &acknowledging) {
+            let sealing: BTreeSet<u32> = answering.intersection(&rest(&acknowledging)).copied().collect();
+            prop_assert!(!is_elected(&register, &sealing, lsn), "{register:?} {acknowledging:?} {sealing:?}");
         }
     }
 
     #[test]
-    fn more_promises_never_take_the_permission_away(register in register(), promising in others(), more in others()) {
-        let all: BTreeSet<u32> = promising.union(&more).copied().collect();
-        prop_assert!(!goes_on(&register, &promising) || goes_on(&register, &all));
+    fn more_acks_never_take_the_permission_away(register in register(), acknowledging in others(), more in others()) {
+        let all: BTreeSet<u32> = acknowledging.union(&more).copied().collect();
+        prop_assert!(!goes_on(&register, &acknowledging) || goes_on(&register, &all));
     }
 
     #[test]
-    fn a_holder_that_goes_on_is_vouched_for_in_the_eyes_of_the_operator(register in register(), promising in others()) {
-        let promises: Vec<Promise> = promising.iter().map(|ordinal| promise(*ordinal)).collect();
+    fn a_holder_that_goes_on_is_acknowledged_in_the_eyes_of_the_operator(register in register(), acknowledging in others()) {
+        let failsafe_acks: Vec<FailsafeAck> = acknowledging.iter().map(|ordinal| failsafe_ack(*ordinal)).collect();
         let proper = register.quorum.acks as usize <= register.quorum.voters.len();
         let by_others = register.quorum.voters.iter().all(|voter| voter.member != member(0));
-        if proper && by_others && !promising.is_empty() && goes_on(&register, &promising) {
-            prop_assert!(is_promised(&register, &promises), "{register:?} {promising:?}");
+        if proper && by_others && !acknowledging.is_empty() && goes_on(&register, &acknowledging) {
+            prop_assert!(is_acknowledged(&register, &failsafe_acks), "{register:?} {acknowledging:?}");
         }
     }
 
     #[test]
-    fn who_is_vouched_for_in_the_eyes_of_the_operator_cannot_be_replaced(
-        register in register(), promising in others(), lsn in 1_u64..100,
+    fn who_is_acknowledged_in_the_eyes_of_the_operator_cannot_be_replaced(
+        register in register(), acknowledging in others(), lsn in 1_u64..100,
     ) {
-        let promises: Vec<Promise> = promising.iter().map(|ordinal| promise(*ordinal)).collect();
+        let failsafe_acks: Vec<FailsafeAck> = acknowledging.iter().map(|ordinal| failsafe_ack(*ordinal)).collect();
         let with_quorum = register.quorum.acks > 0 && register.pending.as_ref().is_none_or(|set| set.acks > 0);
-        if with_quorum && is_promised(&register, &promises) {
-            prop_assert!(!is_elected(&register, &rest(&promising), lsn), "{register:?} {promising:?}");
+        if with_quorum && is_acknowledged(&register, &failsafe_acks) {
+            prop_assert!(!is_elected(&register, &rest(&acknowledging), lsn), "{register:?} {acknowledging:?}");
         }
     }
 
     #[test]
-    fn one_promise_fewer_than_w_would_let_another_one_be_elected(
+    fn one_ack_fewer_than_w_would_let_another_one_be_elected(
         (voters, acks) in (1_u32..5).prop_flat_map(|voters| (Just(voters), 1..=voters)), lsn in 1_u64..100,
     ) {
         let voter = |ordinal: u32| Voter { member: member(ordinal), pod: format!("c-{ordinal}") };

@@ -1,7 +1,7 @@
 //! The failover protocol as a model: every order of steps within bounds is tried, with the real decisions of `pgherd_core`
 //! over members that crash, WAL that arrives late or never, and operators that stop half way. No clock, no I/O.
 //!
-//! A primary here may stop, and never has to: it goes on as long as it likes, whatever its Lease, its peers' promises or its fencer
+//! A primary here may stop, and never has to: it goes on as long as it likes, whatever its Lease, its failsafe or its fencer
 //! say. So everything that the failsafe may decide is among the orders that are tried; what fencing adds is tested elsewhere.
 //!
 //! Each run is made twice: with all rules, where nothing may be found, and without one of them, where a counterexample

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use pgherd_backup::{catalog::ClusterFolder, notes::NoteError, store::StoreError, wal::read_owner};
 use pgherd_core::{
-    agent_api::{KNOCK_INTERVAL_MS, Presence, Standing},
+    agent_api::{LIVENESS_PROBE_INTERVAL_MS, Presence, Standing},
     backup::{record::StoreConfig, resume::CurrentDatabase},
     cluster::used_restores::UsedRestores,
 };
@@ -20,7 +20,7 @@ use crate::{
 
 /// A change of the role or of the configuration is noticed within this time.
 const TICK: Duration = Duration::from_secs(1);
-/// An iteration that hangs must not keep the next one from answering a knock.
+/// An iteration that hangs must not keep the next one from answering a liveness probe.
 const ITERATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, thiserror::Error)]
@@ -65,7 +65,8 @@ pub async fn keep_present(agent: Arc<Agent>) {
         }
         let outcome =
             timeout(ITERATION_TIMEOUT, Box::pin(iteration.run(&agent))).await.unwrap_or(Err(PresenceError::Timeout));
-        let interval_ms = agent.config().resume.as_ref().map_or(KNOCK_INTERVAL_MS, |resume| resume.interval_ms);
+        let interval_ms =
+            agent.config().resume.as_ref().map_or(LIVENESS_PROBE_INTERVAL_MS, |resume| resume.interval_ms);
         // Without the field, one iteration that succeeds is enough.
         let is_done = iteration.presence == Presence::Withheld && outcome.is_ok();
         (last, due) = (Some(iteration), (!is_done).then(|| Instant::now() + Duration::from_millis(interval_ms)));
@@ -105,7 +106,7 @@ impl PresenceIteration {
         let found = folder.read_current().await?;
         let own = found.clone().filter(|record| record.names(&self.uid, self.system_id.as_deref()));
         if own.is_some() || self.has_taken_over(&folder, found.as_ref()).await? {
-            self.refuse_knocks(agent, &folder).await?;
+            self.refuse_liveness_probes(agent, &folder).await?;
         }
         let Some(system_id) = &self.system_id else { return Ok(None) };
         let claim =
@@ -116,11 +117,11 @@ impl PresenceIteration {
                 folder.delete_current().await?;
                 Ok(None)
             }
-            (Part::Primary, Presence::Serving | Presence::Resting, _) => {
+            (Part::Primary, Presence::Serving | Presence::CleanShutdown, _) => {
                 claim().await?;
                 self.record(&folder, system_id, found).await.map(Some)
             }
-            (Part::StoppedHolder, Presence::Resting, Some(record)) if record.uid == self.uid => {
+            (Part::StoppedHolder, Presence::CleanShutdown, Some(record)) if record.uid == self.uid => {
                 self.record(&folder, system_id, Some(record)).await.map(Some)
             }
             _ => Ok(None),
@@ -140,8 +141,8 @@ impl PresenceIteration {
     }
 
     /// A cluster that has been displaced does not refuse, because the archive is no longer its own.
-    async fn refuse_knocks(&self, agent: &Agent, folder: &ClusterFolder) -> Result<(), PresenceError> {
-        for uid in folder.list_knocks().await?.iter().filter(|uid| **uid != self.uid) {
+    async fn refuse_liveness_probes(&self, agent: &Agent, folder: &ClusterFolder) -> Result<(), PresenceError> {
+        for uid in folder.list_liveness_probes().await?.iter().filter(|uid| **uid != self.uid) {
             if let Some(system_id) = &self.system_id
                 && validate_own(agent, &folder.store, &folder.locate(system_id))
                     .await
@@ -166,7 +167,7 @@ impl PresenceIteration {
             system_id: system_id.to_owned(),
             uid: self.uid.clone(),
             other_systems: folder.list_systems().await?.into_iter().filter(|other| other != system_id).collect(),
-            resting: self.presence == Presence::Resting,
+            clean_shutdown: self.presence == Presence::CleanShutdown,
             used_restores: found.iter().fold(self.used_restores.clone(), |ids, found| ids.union(&found.used_restores)),
         };
         let found = match found {
@@ -179,7 +180,7 @@ impl PresenceIteration {
         if found != wanted {
             folder.replace_current(&wanted).await?;
         }
-        Ok(if wanted.resting { Standing::Resting } else { Standing::Serving })
+        Ok(if wanted.clean_shutdown { Standing::CleanShutdown } else { Standing::Serving })
     }
 }
 

@@ -28,9 +28,9 @@ pub(crate) use self::{
 use super::{data_dir, download, origin};
 use crate::{
     archive::store_access::own_location,
+    leadership::keep::renew,
     postgres::{binaries::ProgramError, error::PostgresError, process::StopMode},
     state::{agent::Agent, error::StepError},
-    tenure::keep::renew,
     volume::{
         local_state::LocalState,
         marker::{Purpose, mark},

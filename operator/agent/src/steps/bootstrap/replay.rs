@@ -9,6 +9,7 @@ use super::outcome::PlannedWal;
 use crate::{
     base::causes::describe_chain,
     features::{migration::clear_restored, scripts::copy::mask_copy},
+    leadership::admission::indexes::prepare_indexes,
     observe::differences::{SourceFiles, find_differences, find_half_dropped},
     postgres::{
         access::explain_refusal,
@@ -27,7 +28,6 @@ use crate::{
         download::discard,
         subscriptions::{detach_slots, disable_subscriptions, warn_of_subscriptions},
     },
-    tenure::admission::indexes::prepare_indexes,
     volume::{
         folders::surely_exists,
         marker,

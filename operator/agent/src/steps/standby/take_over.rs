@@ -21,6 +21,7 @@ use super::{
     token::use_token,
 };
 use crate::{
+    leadership::keep::renew,
     lease::holding::LeaseError,
     observe::differences::SourceFiles,
     postgres::{
@@ -36,7 +37,6 @@ use crate::{
         replay_end::await_replay_end,
         subscriptions::render_disabled,
     },
-    tenure::keep::renew,
     volume::wal_dir::observe_history,
 };
 

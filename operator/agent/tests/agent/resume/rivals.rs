@@ -134,13 +134,13 @@ async fn the_record_follows_its_cluster_and_no_other_one() {
     // The upgrade is rolled back, and the cluster hibernates.
     first.register.edit(|register| register.released = false);
     let primary = first.start("c-0", "uid-0");
-    reconfigure(&primary, |config| config.resume.as_mut().unwrap().presence = Presence::Resting);
-    wait_standing(&primary, Standing::Resting).await;
+    reconfigure(&primary, |config| config.resume.as_mut().unwrap().presence = Presence::CleanShutdown);
+    wait_standing(&primary, Standing::CleanShutdown).await;
     assert_eq!(site.folder.read_current().await.unwrap().unwrap().system_id, system_id);
     primary.terminate().await;
     let third = site.cluster("third");
     let newcomer = third.start("c-0", "uid-0");
-    wait_blocker(&newcomer, |blocker| *blocker == ResumeBlocker::Doubt(Doubt::Resting)).await;
+    wait_blocker(&newcomer, |blocker| *blocker == ResumeBlocker::Doubt(Doubt::CleanShutdown)).await;
     newcomer.terminate().await;
 
     // It wakes with an earlier manifest, which lacks the field.

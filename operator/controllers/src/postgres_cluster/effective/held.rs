@@ -101,8 +101,8 @@ pub(in crate::postgres_cluster) fn keep_instances<'a>(
     let (instances, why) = match find_claim_in_the_way(cluster, observed) {
         Some((running, message)) => (running, InstancesKept::ForDeletedClaim(message)),
         None if waits_for_turn() => (observed.template.replicas, InstancesKept::ForOtherChange),
-        None if observed.template.replicas > 0 && !cluster.may_rest() => {
-            (observed.template.replicas, InstancesKept::ForRestNote)
+        None if observed.template.replicas > 0 && !cluster.may_shut_down() => {
+            (observed.template.replicas, InstancesKept::ForShutdownMarker)
         }
         // Nothing ends these pods, so they still need failovers.
         None if cluster.is_stand_in && cluster.instances == 0 && !cluster.demoted && observed.template.replicas > 0 => {

@@ -32,5 +32,5 @@ pub(super) fn is_settled(input: &StatusInput<'_>, status: &PostgresClusterStatus
 fn serves(view: &ClusterView<'_>, pod: &ObservedPod) -> bool {
     let Some((status, primary)) = pod.status().zip(view.admitting_primary()) else { return false };
     let is_well = pod.ready && !pod.terminating && status.slowness.is_none();
-    is_well && status.promise.is_none() && (status.pod == primary.pod || view.streams(status))
+    is_well && status.failsafe_ack.is_none() && (status.pod == primary.pod || view.streams(status))
 }

@@ -92,7 +92,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         work: None,
         archive: Default::default(),
         health: Health { unlogged: Some(UnloggedReport::NOTHING), ..Health::default() },
-        promise: None,
+        failsafe_ack: None,
         admits_clients: false,
         cancelled_waits: 0,
         pending_restart: Vec::new(),

@@ -50,7 +50,7 @@ fn build_member(input: &StatusInput<'_>, pod: &ObservedPod) -> MemberStatus {
         volume: build_usage(status.volume, before.and_then(|before| before.volume.as_ref())),
         wal_volume: build_usage(status.wal_volume, before.and_then(|before| before.wal_volume.as_ref())),
         volume_nearly_full: status.volume_nearly_full,
-        vouches_for_term: status.promise.as_ref().map(|promise| promise.term.0),
+        vouches_for_term: status.failsafe_ack.as_ref().map(|failsafe_ack| failsafe_ack.term.0),
         divergent: status.divergent.as_ref().map(render_divergent),
         message: message.or_else(|| pod.problem.as_ref().map(|problem| problem.message.clone())),
         member,

@@ -299,7 +299,7 @@ pub enum InstancesKept {
     /// It is being demoted. It has no token yet, or a replica still replays the last WAL.
     ForDemotion,
     /// It has yet to note in the object store that it stops on purpose.
-    ForRestNote,
+    ForShutdownMarker,
     /// The spec is invalid, so nothing stops them.
     ForInvalidSpec,
     /// Ending a pod would cost data. This is the message for the status.

@@ -1,7 +1,7 @@
 //! `spec.backup.restoreOnCreate`, with all that the agents have to know for it.
 
 use kube::ResourceExt;
-use pgherd_core::agent_api::{KNOCK_INTERVAL_MS, Presence, ResumeConfig};
+use pgherd_core::agent_api::{LIVENESS_PROBE_INTERVAL_MS, Presence, ResumeConfig};
 use pgherd_crds::{
     PostgresCluster, Reason,
     names::keys,
@@ -20,7 +20,7 @@ pub(super) fn validate_resume(cluster: &PostgresCluster, problems: &mut Problems
     let published = cluster.status.as_ref().and_then(|status| status.condition(RESTORED_ON_CREATE));
     let presence = match spec.instances {
         _ if published.is_some_and(|known| known.reason == Reason::AgentsOutdated) => Presence::Withheld,
-        0 => Presence::Resting,
+        0 => Presence::CleanShutdown,
         _ => Presence::Serving,
     };
     let answer = cluster.annotations().get(keys::RESTORE_ANYWAY);
@@ -29,7 +29,7 @@ pub(super) fn validate_resume(cluster: &PostgresCluster, problems: &mut Problems
         restores_anyway: answer.is_some_and(|uid| Some(uid.trim()) == cluster.metadata.uid.as_deref()),
         is_migrating: spec.migration.is_some(),
         presence,
-        interval_ms: KNOCK_INTERVAL_MS,
+        interval_ms: LIVENESS_PROBE_INTERVAL_MS,
     })
 }
 
@@ -43,11 +43,12 @@ impl ValidatedCluster {
         }
     }
 
-    /// Whether the last instance may end. A cluster without instances answers no knock, so it must first note that it is not lost.
+    /// Whether the last instance may end. A cluster without instances answers no liveness probe, so it must first
+    /// write its clean-shutdown marker.
     #[must_use]
-    pub fn may_rest(&self) -> bool {
+    pub fn may_shut_down(&self) -> bool {
         let owes_note = self.status.system_id.is_some()
-            && self.resume.as_ref().is_some_and(|resume| resume.presence == Presence::Resting);
+            && self.resume.as_ref().is_some_and(|resume| resume.presence == Presence::CleanShutdown);
         // With the last two, the record is not this cluster's to write.
         let outcomes = [Reason::RestNoted, Reason::RestNotNoted, Reason::ArchiveRefused, Reason::NotRestoredOnCreate];
         !owes_note

@@ -1,7 +1,7 @@
 //! The takeover of an archive as a model, with one old cluster and two newcomers. Every request to the store is a step of its own, so
 //! each cluster can pause between any two of them, and one newcomer can crash there. See docs/developers/decisions.md, no. 7.
 //!
-//! Only one thing is assumed about time: a cluster that never pauses answers a knock before the newcomer's wait ends.
+//! Only one thing is assumed about time: a cluster that never pauses answers a liveness probe before the newcomer's wait ends.
 
 mod state;
 mod steps;

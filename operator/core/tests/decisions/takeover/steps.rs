@@ -12,7 +12,7 @@ pub(crate) enum Rule {
     AwaitAnswer,
     /// The owner is replaced only if it is still the one that the newcomer has read.
     SuccessorIsCreateOnly,
-    /// A newcomer answers knocks from its takeover on, also if a late write of `current.json` names another cluster.
+    /// A newcomer answers liveness probes from its takeover on, also if a late write of `current.json` names another cluster.
     NewOwnerAnswers,
     /// After the takeover, the newcomer starts over if the archive has changed.
     LookAgain,
@@ -129,7 +129,7 @@ impl Takeover {
         Some(())
     }
 
-    /// Whether an owner that does not pause refuses a knock. None while that depends on its next step, which it makes within the wait.
+    /// Whether an owner that does not pause refuses a liveness probe. None while that depends on its next step, which it makes within the wait.
     fn owner_answers(&self, state: &State) -> Option<bool> {
         match state.newcomers.get(state.owner).map(|owner| owner.stage) {
             // Its data tells it that the record is about it, whichever UID that has.

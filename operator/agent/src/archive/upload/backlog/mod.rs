@@ -124,7 +124,7 @@ pub async fn keep_received(agent: &Agent) {
 ///
 /// # Errors
 /// Why some of it is not in the archive.
-pub async fn bring_rest(
+pub async fn archive_remaining_wal(
     agent: &Agent,
     (history, upto): (TimelineHistory, Lsn),
     segment_bytes: u64,

@@ -1,7 +1,7 @@
 //! The part of a newcomer in `spec.backup.restoreOnCreate`: it restores the database of a lost cluster, and then takes over its archive.
 //! The restore comes first, so a restore that fails displaces nobody. See [`pgherd_core::backup::resume`].
 
-mod knock;
+mod liveness_probe;
 mod preflight;
 mod takeover;
 
@@ -16,7 +16,7 @@ use pgherd_core::{
 use tokio_util::sync::CancellationToken;
 
 use self::{
-    knock::Knock,
+    liveness_probe::LivenessProbe,
     preflight::{Estate, run_preflight, store_fails},
     takeover::Takeover,
 };
@@ -43,8 +43,8 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
     let Some(estate) = found else { return Ok(None) };
     validate_major(&estate.plan.backup).await?;
 
-    let mut knock = Knock::new(&folder, &config.uid, interval, &estate.owner);
-    let mut report = restore(agent, register, &estate, &mut knock).await?;
+    let mut probe = LivenessProbe::new(&folder, &config.uid, interval, &estate.owner);
+    let mut report = restore(agent, register, &estate, &mut probe).await?;
     report.differences.extend(estate.gap.iter().map(ToString::to_string));
     used_restores::inherit(&agent.layout.volume, register, &estate.current.used_restores)?;
     let show_wait = |left: Duration| {
@@ -55,7 +55,7 @@ pub(super) async fn resume(agent: &Agent, register: &Register) -> Result<Option<
         );
         agent.board.set_phase(Phase::Restoring, message);
     };
-    knock.await_silence(show_wait).await.map_err(|blocker| stall(agent, blocker))?;
+    probe.await_silence(show_wait).await.map_err(|blocker| stall(agent, blocker))?;
 
     agent.board.set_phase(Phase::Restoring, "the database is restored; taking over its archive");
     // An error from here on costs the whole restore.
@@ -69,7 +69,7 @@ async fn restore(
     agent: &Agent,
     register: &Register,
     estate: &Estate,
-    knock: &mut Knock<'_>,
+    probe: &mut LivenessProbe<'_>,
 ) -> Result<SourceReport, StepError> {
     let recovery = Recovery {
         agent,
@@ -81,7 +81,7 @@ async fn restore(
         judge: WalJudge::default(),
         cancel: CancellationToken::new(),
     };
-    recovery.run_until(async { stall(agent, knock.await_refusal().await) }).await
+    recovery.run_until(async { stall(agent, probe.await_refusal().await) }).await
 }
 
 fn with_retries(folder: &ClusterFolder, budget: Duration) -> ClusterFolder {

@@ -1,4 +1,4 @@
-//! Finds out what a newcomer would restore. Its only write is the knock.
+//! Finds out what a newcomer would restore. Its only write is the liveness probe.
 
 use std::{collections::BTreeSet, error::Error};
 
@@ -46,8 +46,8 @@ pub(super) async fn run_preflight(
     let current = folder.read_current().await.map_err(store_fails)?;
     let mut owner = None;
     if let Some(current) = &current {
-        // A newcomer that has to stall knocks too, so that a living owner refuses it for good.
-        folder.knock(uid).await.map_err(store_fails)?;
+        // A newcomer that has to stall sends the probe too, so that a living owner refuses it for good.
+        folder.send_liveness_probe(uid).await.map_err(store_fails)?;
         // The owner is read before the archive. So a later owner never gets a lower timeline.
         owner = read_owner(&folder.store, &folder.locate(&current.system_id)).await.map_err(store_fails)?;
     }

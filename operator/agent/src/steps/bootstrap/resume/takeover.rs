@@ -49,8 +49,8 @@ impl Takeover<'_> {
         let name = format!("{timeline}.history");
         let file = agent.layout.pgdata.join("pg_wal").join(&name);
         Box::pin(wal::push(store, location, &file, &name)).await.map_err(failed)?;
-        if let Err(error) = folder.delete_knock(uid).await {
-            tracing::warn!(error = describe_chain(&error), "failed to delete the knock, which does no harm");
+        if let Err(error) = folder.delete_liveness_probe(uid).await {
+            tracing::warn!(error = describe_chain(&error), "failed to delete the liveness probe, which does no harm");
         }
         Ok(())
     }
@@ -89,7 +89,7 @@ impl Takeover<'_> {
     fn build_record(&self) -> CurrentDatabase {
         let Estate { current, systems, .. } = self.estate;
         let other_systems = systems.iter().filter(|id| **id != current.system_id).cloned().collect();
-        CurrentDatabase { uid: self.uid.to_owned(), other_systems, resting: false, ..current.clone() }
+        CurrentDatabase { uid: self.uid.to_owned(), other_systems, clean_shutdown: false, ..current.clone() }
     }
 }
 

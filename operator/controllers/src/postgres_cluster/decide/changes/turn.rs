@@ -45,7 +45,9 @@ fn stage_of_hibernation(cluster: &ValidatedCluster, observed: &Observed) -> Opti
     match cluster.instances {
         0 if observed.template.replicas == 0 => Some(Stage::Begun),
         0 => Some(Stage::Asked),
-        _ if cluster.instances_kept == Some(InstancesKept::ForRestNote) => (!cluster.demoted).then_some(Stage::Asked),
+        _ if cluster.instances_kept == Some(InstancesKept::ForShutdownMarker) => {
+            (!cluster.demoted).then_some(Stage::Asked)
+        }
         _ => (cluster.instances_kept == Some(InstancesKept::ForOtherChange) || was_asleep(cluster))
             .then_some(Stage::Asked),
     }

@@ -113,7 +113,7 @@ fn find_held_scale_down(input: &StatusInput<'_>) -> Option<Why> {
         InstancesKept::ForDeletedClaim(held) => {
             Some(why(name_deletion(input), held).and(volumes_stay(input).map(|it| it.message).as_deref()))
         }
-        InstancesKept::ForRestNote => {
+        InstancesKept::ForShutdownMarker => {
             Some(why(Reason::Hibernating, "the hibernation is being noted in the object store"))
         }
         InstancesKept::ForOtherChange | InstancesKept::ForDemotion | InstancesKept::ForInvalidSpec => None,

@@ -41,7 +41,7 @@ pub(super) fn find_blocker(input: &StatusInput<'_>) -> Option<Why> {
 pub(super) fn restored_on_create(input: &StatusInput<'_>) -> Option<Draft> {
     let presence = input.cluster.resume.as_ref()?.presence;
     input.cluster.status.system_id.as_ref()?;
-    // An outdated agent may answer no knock, so no record is begun. One that exists must stay, or a loss would not be restored.
+    // An outdated agent may answer no liveness probe, so no record is begun. One that exists must stay, or a loss would not be restored.
     let lacks_record = input.published(RESTORED_ON_CREATE).is_none_or(|known| known.reason == Reason::AgentsOutdated);
     if lacks_record && !list_outdated_agents(input.observed, &input.cluster.status).is_empty() {
         return Some(failing(
@@ -61,7 +61,7 @@ pub(super) fn restored_on_create(input: &StatusInput<'_>) -> Option<Draft> {
              spec.backup.objectStore.prefix. To get the other one, delete this PostgresCluster and its volume claims, and create it again"
             ),
         ),
-        _ if presence == Presence::Resting => judge_rest(input, standing),
+        _ if presence == Presence::CleanShutdown => judge_shutdown_marker(input, standing),
         Some(Standing::Serving | Standing::Unknown(_))
             if restorable_window(input).is_none_or(|window| window.earliest_backup.is_none()) =>
         {
@@ -75,7 +75,7 @@ pub(super) fn restored_on_create(input: &StatusInput<'_>) -> Option<Draft> {
             "if this cluster is lost, the same manifest restores its database",
         ),
         // A new primary has not looked yet.
-        Some(Standing::Resting) | None => {
+        Some(Standing::CleanShutdown) | None => {
             let is_over = [Reason::AgentsOutdated, Reason::NotingRest, Reason::RestNoted, Reason::RestNotNoted];
             Draft::kept(
                 input.published(RESTORED_ON_CREATE).filter(|known| is_over.iter().all(|it| known.reason != *it))?,
@@ -85,8 +85,8 @@ pub(super) fn restored_on_create(input: &StatusInput<'_>) -> Option<Draft> {
 }
 
 /// The instances keep running while this is `Unknown`. No other reason has that status, so its transition time starts the timeout.
-fn judge_rest(input: &StatusInput<'_>, standing: Option<&Standing>) -> Draft {
-    if standing == Some(&Standing::Resting) {
+fn judge_shutdown_marker(input: &StatusInput<'_>, standing: Option<&Standing>) -> Draft {
+    if standing == Some(&Standing::CleanShutdown) {
         return Draft::new(
             RESTORED_ON_CREATE,
             Status::True,
@@ -95,7 +95,7 @@ fn judge_rest(input: &StatusInput<'_>, standing: Option<&Standing>) -> Draft {
         );
     }
     let known = input.published(RESTORED_ON_CREATE);
-    if let Some(known) = known.filter(|_| input.cluster.may_rest()) {
+    if let Some(known) = known.filter(|_| input.cluster.may_shut_down()) {
         return Draft::kept(known);
     }
     let since = known

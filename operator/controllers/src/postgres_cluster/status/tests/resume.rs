@@ -63,7 +63,7 @@ fn the_condition_is_true_only_with_the_record_and_a_backup() {
 }
 
 #[test]
-fn the_record_is_withheld_until_every_agent_can_answer_a_knock() {
+fn the_record_is_withheld_until_every_agent_can_answer_a_liveness_probe() {
     let mut setup = serving();
     let current = setup.observed.pods[2].clone();
     agent(&mut setup, 2).agent_version = None;
@@ -90,7 +90,7 @@ fn each_hibernation_waits_for_its_note_but_no_longer_than_a_minute() {
     let mut setup = serving();
     assert_eq!(ask_for(&mut setup, 0), (3, "NotingRest"));
     assert_eq!(value(&setup.cluster.status, "Ready"), ("False", "Hibernating"));
-    report(&mut setup, Standing::Resting);
+    report(&mut setup, Standing::CleanShutdown);
     assert_eq!(ask_for(&mut setup, 0), (3, "RestNoted"));
     assert_eq!(ask_for(&mut setup, 0), (0, "RestNoted"));
 
@@ -104,7 +104,7 @@ fn each_hibernation_waits_for_its_note_but_no_longer_than_a_minute() {
 fn a_doubt_names_the_annotation_that_answers_it_for_this_object_only() {
     let mut setup = serving();
     agent(&mut setup, 0).member = None;
-    agent(&mut setup, 0).resume.as_mut().unwrap().blocker = Some(ResumeBlocker::Doubt(Doubt::Resting));
+    agent(&mut setup, 0).resume.as_mut().unwrap().blocker = Some(ResumeBlocker::Doubt(Doubt::CleanShutdown));
     let status = setup.next();
     assert_eq!(value(&status, "Stalled"), ("True", "RestoreInDoubt"));
     let (_, advised) = condition(&status, "Stalled").message.rsplit_once('=').unwrap();

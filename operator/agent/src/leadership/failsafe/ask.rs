@@ -1,12 +1,12 @@
 //! Asks the peers not to seal while the API server can't be reached. All are asked at once, each with a time of its own, so that a slow one
-//! delays nobody; whether the promises are enough is decided in [`pgherd_core::cluster::failsafe`].
+//! delays nobody; whether the acknowledgements are enough is decided in [`pgherd_core::cluster::failsafe`].
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use pgherd_core::{
-    agent_api::PromiseRequest,
+    agent_api::FailsafeRequest,
     cluster::{
-        failsafe::{Failsafe, PeerPromise, Shortfall, build_others, may_go_on},
+        failsafe::{Failsafe, PeerAck, Shortfall, build_others, may_go_on},
         register::{Register, Term},
     },
 };
@@ -21,7 +21,7 @@ use crate::{
 
 /// One peer, from looking its name up to its answer. A busy machine needs seconds, and two tries still fit into the fencing time.
 const PEER_TIMEOUT: Duration = Duration::from_millis(2_500);
-/// The promise outlasts the asker's deadline by this much, in milliseconds: SIGQUIT, a second later SIGKILL.
+/// The acknowledgement outlasts the asker's deadline by this much, in milliseconds: SIGQUIT, a second later SIGKILL.
 pub const OUTLAST_MS: u64 = 2_000;
 
 /// Why the primary may not go on.
@@ -30,7 +30,7 @@ pub enum FailsafeError {
     /// The register was never read, or PostgreSQL does not say who else has data.
     #[error("the other instances of this cluster are not known")]
     Unknown,
-    /// Too few promised. `refusals` are for people.
+    /// Too few have acknowledged. `refusals` are for people.
     #[error("{shortfall}{}", render_refusals(.refusals))]
     Shortfall { shortfall: Shortfall, refusals: Vec<(String, String)> },
 }
@@ -51,8 +51,8 @@ pub async fn note_addresses(agent: Arc<Agent>) {
     }
 }
 
-/// Asks every peer to confirm the primary of `term`. Returns as soon as enough have promised, with their pods and the time from before the first
-/// request was sent; the others go on being asked meanwhile.
+/// Asks every peer to confirm the primary of `term`. Returns as soon as enough have acknowledged, with their pods and the time from before
+/// the first request was sent; the others go on being asked meanwhile.
 pub async fn ask_peers(
     agent: &Agent,
     register: &Register,
@@ -62,15 +62,15 @@ pub async fn ask_peers(
     let asked_at = Boottime::now();
     let for_ms = agent.config().timings.fence_ms.saturating_add(OUTLAST_MS);
     let mut answers = send_requests(agent, &others, term, for_ms);
-    let (mut promises, mut refusals) = (Vec::new(), Vec::new());
+    let (mut failsafe_acks, mut refusals) = (Vec::new(), Vec::new());
     loop {
-        let input = Failsafe { register, others: &others, promises: &promises, at_least_ms: for_ms };
+        let input = Failsafe { register, others: &others, failsafe_acks: &failsafe_acks, at_least_ms: for_ms };
         let shortfall = match may_go_on(&input) {
-            Ok(()) => return Ok((asked_at, promises.into_iter().map(|promise| promise.pod).collect())),
+            Ok(()) => return Ok((asked_at, failsafe_acks.into_iter().map(|failsafe_ack| failsafe_ack.pod).collect())),
             Err(shortfall) => shortfall,
         };
         match answers.recv().await {
-            Some((_, Ok(promise))) => promises.push(promise),
+            Some((_, Ok(failsafe_ack))) => failsafe_acks.push(failsafe_ack),
             Some((pod, Err(error))) => refusals.push((pod, error.to_string())),
             None => return Err(FailsafeError::Shortfall { shortfall, refusals }),
         }
@@ -93,20 +93,20 @@ fn observe_others(agent: &Agent, register: &Register) -> Option<BTreeSet<String>
     Some(build_others(register, &config.cluster, config.instances, &known, &agent.identity.pod))
 }
 
-type Answer = (String, Result<PeerPromise, PeerError>);
+type Answer = (String, Result<PeerAck, PeerError>);
 
 /// One task a peer; the channel ends when all have answered or failed.
 fn send_requests(agent: &Agent, others: &BTreeSet<String>, term: Term, for_ms: u64) -> mpsc::UnboundedReceiver<Answer> {
     let (sender, answers) = mpsc::unbounded_channel();
     let (pod, pod_uid) = (agent.identity.pod.clone(), agent.identity.pod_uid.clone());
     let is_stalled = observe_stall(agent).is_some_and(|stall| stall.ms >= agent.config().timings.stall_ms);
-    let request = PromiseRequest { term, pod, pod_uid, for_ms, is_stalled };
+    let request = FailsafeRequest { term, pod, pod_uid, for_ms, is_stalled };
     for peer in others {
         let (sender, peers, request, peer) =
             (sender.clone(), Arc::clone(&agent.lease.peers), request.clone(), peer.clone());
         drop(tokio::spawn(async move {
-            let answer = timeout(PEER_TIMEOUT, peers.promise(&peer, &request)).await;
-            // Nobody listens any more once enough have promised.
+            let answer = timeout(PEER_TIMEOUT, peers.ask_for_ack(&peer, &request)).await;
+            // Nobody listens any more once enough have acknowledged.
             let _ = sender.send((peer, answer.unwrap_or(Err(PeerError::Timeout))));
         }));
     }

@@ -1,4 +1,4 @@
-//! Waits for the answer to a newcomer's knock.
+//! Waits for the answer to a newcomer's liveness probe.
 
 use std::time::Duration;
 
@@ -17,17 +17,17 @@ const SILENT_INTERVALS: u32 = 5;
 const POLLS_PER_INTERVAL: u32 = 3;
 
 /// It counts polls instead of seconds. While the store is down, the owner can't answer, so that time must not count.
-pub(super) struct Knock<'a> {
+pub(super) struct LivenessProbe<'a> {
     folder: &'a ClusterFolder,
     uid: &'a str,
     interval: Duration,
     /// An earlier attempt has taken over already, so there is nobody to wait for.
     is_owner: bool,
-    /// The polls in a row that have found the knock without an answer.
+    /// The polls in a row that have found the liveness probe without an answer.
     silent_polls: u32,
 }
 
-impl<'a> Knock<'a> {
+impl<'a> LivenessProbe<'a> {
     pub(super) fn new(folder: &'a ClusterFolder, uid: &'a str, interval: Duration, owner: &Owner) -> Self {
         Self { folder, uid, interval, is_owner: owner.uid.as_deref() == Some(uid), silent_polls: 0 }
     }
@@ -60,7 +60,7 @@ impl<'a> Knock<'a> {
             Ok((_, true)) => return Err(ResumeBlocker::InUse),
             Ok((PutOutcome::Exists, false)) => self.silent_polls = before + 1,
             Ok((PutOutcome::Created, false)) => {
-                tracing::warn!("the knock was deleted, so the wait for an answer begins again")
+                tracing::warn!("the liveness probe was deleted, so the wait for an answer begins again")
             }
             Err(error) => {
                 tracing::warn!(error = describe_chain(&error), "the wait for the former cluster begins again")
@@ -69,8 +69,8 @@ impl<'a> Knock<'a> {
         Ok(())
     }
 
-    /// Whether the knock was still there, and whether it has been refused.
+    /// Whether the liveness probe was still there, and whether it has been refused.
     async fn observe(&self) -> Result<(PutOutcome, bool), StoreError> {
-        Ok((self.folder.knock(self.uid).await?, self.folder.is_refused(self.uid).await?))
+        Ok((self.folder.send_liveness_probe(self.uid).await?, self.folder.is_refused(self.uid).await?))
     }
 }

@@ -1,5 +1,5 @@
 //! Keeps what is known of the register current, and renews the Lease. A renewal that succeeds moves the fencer's deadline, and so do the
-//! promises of enough peers while the API server is away; nothing else does.
+//! failsafe acknowledgements of enough peers while the API server is away; nothing else does.
 //!
 //! A renewal says that this agent is alive and holds the role. It does not say that PostgreSQL is well: see [`crate::observe::slowness`].
 
@@ -12,13 +12,13 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     base::clock::Boottime,
+    leadership::failsafe::ask::{ask_peers, note_addresses},
     lease::{
-        holding::{HolderActivity, LeaseError, Tenure},
+        holding::{HolderActivity, LeaseError, PrimaryLeadership},
         store::POLL_EVERY,
     },
     observe::slowness::observe_stall,
     state::agent::Agent,
-    tenure::failsafe::ask::{ask_peers, note_addresses},
 };
 
 /// A server is started or promoted only if the disk has taken a write within this time.
@@ -58,52 +58,59 @@ pub async fn renew(agent: &Agent, term: Term) -> Result<(), LeaseError> {
     agent.lease.renew_to_begin(term, || agent.position()).await
 }
 
-/// Renews while there is a tenure; never ends.
+/// Renews while this agent leads a term; never ends.
 pub async fn keep_renewing(agent: Arc<Agent>) {
-    let mut tenures = agent.lease.tenure.subscribe();
-    let (mut promised_at, mut looked_up_at) = (None, Boottime(0));
+    let mut leaderships = agent.lease.leadership.subscribe();
+    let (mut acknowledged_at, mut looked_up_at) = (None, Boottime(0));
     loop {
-        let tenure = *tenures.borrow_and_update();
-        let Some(tenure) = tenure else {
-            promised_at = None;
+        let leadership = *leaderships.borrow_and_update();
+        let Some(leadership) = leadership else {
+            acknowledged_at = None;
             agent.lease.set_going_on(None);
-            if tenures.changed().await.is_err() {
+            if leaderships.changed().await.is_err() {
                 return;
             }
             continue;
         };
-        let pause = renew_tenure(&agent, tenure, &mut promised_at).await;
-        if promised_at.is_none() && Boottime::now().since(looked_up_at) > LOOK_UP_EVERY {
+        let pause = renew_leadership(&agent, leadership, &mut acknowledged_at).await;
+        if acknowledged_at.is_none() && Boottime::now().since(looked_up_at) > LOOK_UP_EVERY {
             looked_up_at = Boottime::now();
             drop(tokio::spawn(note_addresses(Arc::clone(&agent))));
         }
         tokio::select! {
             () = sleep(pause) => {}
-            _ = tenures.changed() => {}
+            _ = leaderships.changed() => {}
         }
     }
 }
 
-/// Renews once; returns the pause before the next try. `promised_at` is when the peers were last asked with success since the last renewal.
-async fn renew_tenure(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) -> Duration {
+/// Renews once; returns the pause before the next try. `acknowledged_at` is when the peers were last asked with success since the last renewal.
+async fn renew_leadership(
+    agent: &Agent,
+    leadership: PrimaryLeadership,
+    acknowledged_at: &mut Option<Boottime>,
+) -> Duration {
     let every = Duration::from_millis(agent.config().timings.renew_ms);
     // No failover replaces a holder that prepares its data. The operator gives that work to another instance when the Lease expires.
-    if tenure.duty == HolderActivity::Prepare
+    if leadership.duty == HolderActivity::Prepare
         && Boottime::now().millis_since(agent.server.vitals.disk.at()) > LASTING_MS
     {
         tracing::warn!("the Lease is not renewed, because the disk has not taken a write for minutes");
         return every;
     }
     let started = Boottime::now();
-    match renew_or_ask(agent, tenure, promised_at).await {
+    match renew_or_ask(agent, leadership, acknowledged_at).await {
         Ok(()) => {
             agent.lease.set_going_on(None);
-            if let Some(promised_at) = promised_at.take() {
+            if let Some(acknowledged_at) = acknowledged_at.take() {
                 tracing::info!("the Lease is renewed again");
-                // The promises outlast this renewal, so they allow a pause. Without one, each slow write of the operator would conflict.
-                match agent.lease.arm_while_led(tenure.term, promised_at.max(started)) {
+                // The failsafe acknowledgements outlast this renewal, so they allow a pause.
+                // Without one, each slow write of the operator would conflict.
+                match agent.lease.arm_while_led(leadership.term, acknowledged_at.max(started)) {
                     Ok(()) => return every,
-                    Err(error) => tracing::error!(error = %error, "failed to extend the fence by the promises"),
+                    Err(error) => {
+                        tracing::error!(error = %error, "failed to extend the fence by the failsafe acknowledgements")
+                    }
                 }
             }
             // Where the API server is slow, the next request is sent at once.
@@ -111,7 +118,7 @@ async fn renew_tenure(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Bo
         }
         Err(LeaseError::Lost(_)) => {
             agent.lease.set_going_on(None);
-            if let Err(error) = agent.lease.fence_preparation(tenure.term) {
+            if let Err(error) = agent.lease.fence_preparation(leadership.term) {
                 tracing::error!(error = %error, "failed to end the work on a data directory that is no longer needed");
             }
             agent.wake.notify_one();
@@ -126,12 +133,16 @@ async fn renew_tenure(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Bo
 
 /// One renewal. When it fails because the API server can't be reached, or takes its time, the peers are asked to confirm this primary;
 /// with a slow API server both go on at once. Only an outage counts: an answer that refuses is none.
-async fn renew_or_ask(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) -> Result<(), LeaseError> {
+async fn renew_or_ask(
+    agent: &Agent,
+    leadership: PrimaryLeadership,
+    acknowledged_at: &mut Option<Boottime>,
+) -> Result<(), LeaseError> {
     let bound = renewal_timeout(agent.config().timings.fence_ms);
     let has_failed = CancellationToken::new();
     let renewal = async {
         let late = || LeaseError::Register(RegisterError::Unreachable("no answer in time".into()));
-        let renewal = agent.lease.renew_while_led(tenure.term, || agent.position(), observe_stall(agent));
+        let renewal = agent.lease.renew_while_led(leadership.term, || agent.position(), observe_stall(agent));
         let renewed = timeout(bound, renewal).await;
         match renewed.unwrap_or_else(|_| Err(late())) {
             Err(outage @ LeaseError::Register(RegisterError::Unreachable(_))) => {
@@ -147,7 +158,7 @@ async fn renew_or_ask(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Bo
         let mut pause = API_TIMEOUT;
         loop {
             let _ = timeout(pause, has_failed.cancelled()).await;
-            go_on_by_promises(agent, tenure, promised_at).await;
+            go_on_by_failsafe(agent, leadership, acknowledged_at).await;
             if has_failed.is_cancelled() {
                 return Ok(());
             }
@@ -162,17 +173,18 @@ fn renewal_timeout(fence_ms: u64) -> Duration {
     Duration::from_millis((fence_ms / 2).saturating_sub(500).max(500))
 }
 
-/// Lets the fencer wait for longer if enough peers promise not to seal against this term. What is known of the register
+/// Lets the fencer wait for longer if enough peers acknowledge this term. What is known of the register
 /// must still name this pod.
-async fn go_on_by_promises(agent: &Agent, tenure: Tenure, promised_at: &mut Option<Boottime>) {
+async fn go_on_by_failsafe(agent: &Agent, leadership: PrimaryLeadership, acknowledged_at: &mut Option<Boottime>) {
     let lease = &agent.lease;
     let every = Duration::from_millis(agent.config().timings.renew_ms);
-    if tenure.duty == HolderActivity::Prepare || promised_at.is_some_and(|at| Boottime::now().since(at) < every) {
+    if leadership.duty == HolderActivity::Prepare || acknowledged_at.is_some_and(|at| Boottime::now().since(at) < every)
+    {
         return;
     }
-    let Some(register) = lease.known().filter(|register| lease.still_holds(register, tenure.term)) else { return };
-    let (asked_at, pods) = match ask_peers(agent, &register, tenure.term).await {
-        Ok(promised) => promised,
+    let Some(register) = lease.known().filter(|register| lease.still_holds(register, leadership.term)) else { return };
+    let (asked_at, pods) = match ask_peers(agent, &register, leadership.term).await {
+        Ok(acknowledged) => acknowledged,
         Err(error) => {
             tracing::warn!(error = %error, "the other instances do not confirm this primary");
             lease.set_going_on(Some(format!(
@@ -181,15 +193,15 @@ async fn go_on_by_promises(agent: &Agent, tenure: Tenure, promised_at: &mut Opti
             return;
         }
     };
-    let still = lease.known().is_some_and(|register| lease.still_holds(&register, tenure.term));
-    if !still || lease.led_term() != Some(tenure.term) {
+    let still = lease.known().is_some_and(|register| lease.still_holds(&register, leadership.term));
+    if !still || lease.led_term() != Some(leadership.term) {
         return;
     }
-    if let Err(error) = lease.arm_while_led(tenure.term, asked_at) {
+    if let Err(error) = lease.arm_while_led(leadership.term, asked_at) {
         tracing::error!(error = %error, "failed to tell pgherd's supervisor process that this primary may go on");
         return;
     }
-    if promised_at.replace(asked_at).is_none() {
+    if acknowledged_at.replace(asked_at).is_none() {
         tracing::warn!(by = ?pods, "the API server can't be reached; the other instances confirm this primary, so it goes on");
     }
     // Not who: whoever answers first does, and the status says of each which primary it confirms.

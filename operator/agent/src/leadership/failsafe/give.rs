@@ -1,12 +1,12 @@
-//! Answers a primary that can't reach the API server: whether this instance promises not to seal against its term. Decides nothing about
+//! Answers a primary that can't reach the API server: whether this instance acknowledges its term, and then does not seal. Decides nothing about
 //! roles.
 
 use std::time::Duration;
 
 use pgherd_core::{
-    agent_api::{Promise, PromiseRequest},
+    agent_api::{FailsafeAck, FailsafeRequest},
     cluster::{
-        failsafe::PeerPromise,
+        failsafe::PeerAck,
         register::{Register, Term},
     },
 };
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::{
     base::{file_work, layout::Layout},
-    lease::promise_book::{MAX_PROMISE_MS, PromiseError},
+    lease::failsafe_acks::{FailsafeAckError, MAX_ACK_MS},
     postgres::config::Role,
     state::agent::Agent,
     volume::{
@@ -29,38 +29,38 @@ const API_TIMEOUT: Duration = Duration::from_secs(1);
 /// Answers `POST /v1/vouch`.
 ///
 /// # Errors
-/// [`PromiseError`]: refused when this instance is primary, has promised or followed a later term, or knows from the
+/// [`FailsafeAckError`]: refused when this instance is primary, has sealed or followed a later term, or knows from the
 /// register of another holder or that a failover has begun.
-pub async fn give_promise(agent: &Agent, request: &PromiseRequest) -> Result<PeerPromise, PromiseError> {
+pub async fn give_failsafe_ack(agent: &Agent, request: &FailsafeRequest) -> Result<PeerAck, FailsafeAckError> {
     if request.pod == agent.identity.pod {
-        return Err(PromiseError::Malformed("an instance can't confirm itself as primary"));
+        return Err(FailsafeAckError::Malformed("an instance can't confirm itself as primary"));
     }
-    if request.term == Term(0) || request.for_ms == 0 || request.for_ms > MAX_PROMISE_MS {
-        return Err(PromiseError::Malformed("the term must not be 0, and the time at most a minute"));
+    if request.term == Term(0) || request.for_ms == 0 || request.for_ms > MAX_ACK_MS {
+        return Err(FailsafeAckError::Malformed("the term must not be 0, and the time at most a minute"));
     }
     if agent.lease.led_term().is_some() || matches!(agent.server.role(), Some(Role::Primary { .. })) {
-        return Err(PromiseError::Refused("this instance is primary itself".to_owned()));
+        return Err(FailsafeAckError::Refused("this instance is primary itself".to_owned()));
     }
     if let Some(seen) = agent.lease.register.borrow().as_ref()
         && let Some(why) = why_outdated(&seen.lease.register, request)
     {
-        return Err(PromiseError::Refused(why));
+        return Err(FailsafeAckError::Refused(why));
     }
     if request.is_stalled && could_take_over(agent).await {
-        return Err(PromiseError::Refused("the primary is stalled, and this instance can take over".to_owned()));
+        return Err(FailsafeAckError::Refused("the primary is stalled, and this instance can take over".to_owned()));
     }
     let layout = agent.layout.clone();
     let local = file_work::run(move || read_own(&layout)).await;
-    let local = local.ok().and_then(Result::ok).ok_or(PromiseError::Unreadable)?;
+    let local = local.ok().and_then(Result::ok).ok_or(FailsafeAckError::Unreadable)?;
     let known = local.as_ref().map_or(Term(0), |local| local.sealed_term.max(local.term));
     if known > request.term {
-        return Err(PromiseError::Refused(format!("this member is part of term {known} or has sealed for it")));
+        return Err(FailsafeAckError::Refused(format!("this member is part of term {known} or has sealed for it")));
     }
-    let given = agent.lease.promises.promise(request.term, request.for_ms).await?;
+    let given = agent.lease.failsafe_acks.give(request.term, request.for_ms).await?;
     tracing::info!(term = %given.term, pod = request.pod, for_ms = given.remaining_ms, "confirmed the primary");
     let member = local.map(|local| local.member);
-    let promise = Promise { term: given.term, member, remaining_ms: given.remaining_ms };
-    Ok(PeerPromise { pod: agent.identity.pod.clone(), promise })
+    let failsafe_ack = FailsafeAck { term: given.term, member, remaining_ms: given.remaining_ms };
+    Ok(PeerAck { pod: agent.identity.pod.clone(), failsafe_ack })
 }
 
 /// This instance is healthy and reaches the API server. The stalled primary does not reach it, so it can't offer its role in the register.
@@ -70,7 +70,7 @@ async fn could_take_over(agent: &Agent) -> bool {
     is_healthy && timeout(API_TIMEOUT, agent.lease.refresh()).await.is_ok_and(|read| read.is_ok())
 }
 
-/// From disk: right after a start the status does not know yet what was promised. While PGDATA is being filled, its file
+/// From disk: right after a start the status does not know yet which term was sealed. While PGDATA is being filled, its file
 /// may be a copy of another member's.
 fn read_own(layout: &Layout) -> Result<Option<LocalState>, LocalStateError> {
     let building = || surely_exists(&layout.building_marker());
@@ -82,7 +82,7 @@ fn read_own(layout: &Layout) -> Result<Option<LocalState>, LocalStateError> {
 }
 
 /// What the register says against the asker; None where it says nothing, or is older than the asker's term.
-fn why_outdated(register: &Register, request: &PromiseRequest) -> Option<String> {
+fn why_outdated(register: &Register, request: &FailsafeRequest) -> Option<String> {
     if register.term > request.term {
         return Some(format!("the register is at term {}", register.term));
     }
@@ -110,7 +110,7 @@ mod tests {
     #[test]
     fn whoever_knows_of_another_holder_or_of_a_failover_refuses() {
         let request =
-            PromiseRequest { term: Term(4), pod: "c-0".into(), pod_uid: "u".into(), for_ms: 1, is_stalled: false };
+            FailsafeRequest { term: Term(4), pod: "c-0".into(), pod_uid: "u".into(), for_ms: 1, is_stalled: false };
         let holder =
             Holder { pod: "c-0".into(), pod_uid: "u".into(), boot_nonce: String::new(), address: None, member: None };
         let register =

@@ -1,4 +1,4 @@
-//! What an instance promises, to its primary and against it.
+//! The failsafe acknowledgement, which keeps a primary in its role, and the seal, which ends its term.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,18 +8,18 @@ use crate::{
     postgres::{content::Content, lsn::Lsn, timeline::TimelineHistory},
 };
 
-/// `POST /v1/vouch`, from a holder that cannot reach the API server to each other instance: promise not to seal against
-/// `term` for `for_ms`. Refused (409) by who has promised a later term or knows of another holder.
+/// `POST /v1/vouch`, from a holder that cannot reach the API server to each other instance: acknowledge it, and don't seal against
+/// `term` for `for_ms`. Refused (409) by who has sealed a later term or knows of another holder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct PromiseRequest {
+pub struct FailsafeRequest {
     /// The term that the asker leads.
     pub term: Term,
     /// The asker's pod.
     pub pod: String,
     /// Its UID.
     pub pod_uid: String,
-    /// How long the promise is to last, in milliseconds from when it is given; never longer than a minute.
+    /// How long the acknowledgement is to last, in milliseconds from when it is given; never longer than a minute.
     pub for_ms: u64,
     /// The asker has been stalled for longer than is tolerated. A healthy replica that reaches the API server then refuses, so that it can
     /// take over.
@@ -27,13 +27,13 @@ pub struct PromiseRequest {
     pub is_stalled: bool,
 }
 
-/// A promise not to take part in a failover against the holder of `term`; the answer to a [`PromiseRequest`].
+/// The sender takes no part in a failover against the holder of `term`. It is the answer to a [`FailsafeRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Promise {
+pub struct FailsafeAck {
     /// The term whose holder is confirmed.
     pub term: Term,
-    /// Who promises; none while it has no data directory.
+    /// Who acknowledges; none while it has no data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberId>,
     /// How long it still lasts, in milliseconds.
