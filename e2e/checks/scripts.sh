@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# scripts.sh [TEST...] : tests the scripts behind `make demo` and a release, with stand-ins for the programs that they call.
+# scripts.sh [TEST...] : tests the scripts behind `make demo` and a release, with fakes of the programs that they call.
 # It compiles nothing, installs nothing, and needs no cluster.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/../cluster/lib.sh"
 unset MAKEFLAGS MAKELEVEL PGHERD_ENGINE
 
-# stand_in PROGRAM SCRIPT : replaces a program for the rest of the test.
-stand_in() {
+# fake PROGRAM SCRIPT : replaces a program for the rest of the test.
+fake() {
   printf '#!/bin/bash\n%s\n' "$2" >"bin/$1"
   chmod +x "bin/$1"
 }
@@ -23,14 +23,14 @@ did_not_say() { ! grep -qE -- "$1" said || die "did not expect \"$1\" in: $(cat 
 # The user is not root, and has neither Rust, Docker, a cluster nor any package.
 pretend_bare_laptop() {
   local program
-  stand_in id 'echo 1000'
-  for program in cargo docker kubectl dpkg-query apt-get; do stand_in $program 'exit 1'; done
+  fake id 'echo 1000'
+  for program in cargo docker kubectl dpkg-query apt-get; do fake $program 'exit 1'; done
 }
 
 test_the_demo_sends_a_mac_to_docker_and_kind() {
   pretend_bare_laptop
-  stand_in uname 'echo Darwin'
-  stand_in sha256sum 'exit 127'
+  fake uname 'echo Darwin'
+  fake sha256sum 'exit 127'
   exits_with 2 make -C "$CHECKOUT" demo
   said 'only on Debian and Ubuntu'
   said 'with-docker-and-kind'
@@ -48,31 +48,31 @@ test_the_demo_names_all_that_is_missing_before_it_builds() {
 
 test_the_demo_needs_no_root_with_kind() {
   pretend_bare_laptop
-  stand_in cargo 'echo cargo 1.999.0'
-  stand_in dpkg-query 'echo install ok installed'
-  stand_in docker 'exit 0'
-  stand_in kind 'exit 0'
+  fake cargo 'echo cargo 1.999.0'
+  fake dpkg-query 'echo install ok installed'
+  fake docker 'exit 0'
+  fake kind 'exit 0'
   exits_with 0 "$CHECKOUT/e2e/run/deps.sh" demo
 }
 
 test_the_demo_refuses_a_container_without_privileges() {
   pretend_bare_laptop
-  stand_in id 'echo 0'
-  stand_in unshare 'exit 1'
+  fake id 'echo 0'
+  fake unshare 'exit 1'
   exits_with 1 "$CHECKOUT/e2e/run/deps.sh" demo
   said 'needs network namespaces'
 }
 
 # `endless` has a child that holds the file `lock`, and prints many lines when it is stopped.
 add_endless_step() {
-  stand_in endless 'trap "seq 100; exit 1" TERM; flock lock sh -c "touch started; sleep 600" & wait'
-  stand_in await_start 'until [ -e started ]; do sleep 0.1; done; rm started'
+  fake endless 'trap "seq 100; exit 1" TERM; flock lock sh -c "touch started; sleep 600" & wait'
+  fake await_start 'until [ -e started ]; do sleep 0.1; done; rm started'
 }
 
 test_a_failed_step_stops_the_other_and_its_error_comes_last() {
   local steps
   add_endless_step
-  stand_in broken 'await_start; echo the cause >&2; exit 7'
+  fake broken 'await_start; echo the cause >&2; exit 7'
   for steps in 'broken -- endless' 'endless -- broken'; do
     # shellcheck disable=SC2086 # These are three arguments.
     exits_with 7 "$CHECKOUT/e2e/run/beside.sh" $steps
@@ -106,7 +106,7 @@ test_a_release_needs_the_tag_of_its_version() {
 
 test_the_docker_build_fits_its_jobs_to_the_memory_and_the_processors() {
   local case gib jobs
-  stand_in nproc 'echo 10'
+  fake nproc 'echo 10'
   for case in 64:10 7:2 1:1; do
     IFS=: read -r gib jobs <<<"$case"
     printf 'MemTotal: 99999999 kB\nMemAvailable: %s kB\n' $((gib * 1024 * 1024)) >meminfo

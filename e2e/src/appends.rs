@@ -145,21 +145,21 @@ mod tests {
     use super::*;
 
     /// A history that happened: appends overlap, take effect one after the other, and end in any of the three ways. Of each:
-    /// key, how long it waits before and after its effect, and its fate (0-5 acknowledged, 6 failed, 7 unknown and there,
+    /// key, how long it waits before and after its effect, and its ending (0-5 acknowledged, 6 failed, 7 unknown and there,
     /// 8 unknown and absent).
     fn happened() -> impl Strategy<Value = (Vec<Append>, BTreeMap<i64, Vec<i64>>)> {
         prop::collection::vec((0..4_i64, 0..5_u64, 0..5_u64, 0..9_u8), 4..60).prop_map(|steps| {
             let mut history = Vec::new();
             let mut last: BTreeMap<i64, Vec<i64>> = BTreeMap::new();
-            for (at, (key, before, after, fate)) in steps.into_iter().enumerate() {
+            for (at, (key, before, after, ending)) in steps.into_iter().enumerate() {
                 // Each takes effect at 10 ticks a step; it is sent up to 4 steps earlier and answered up to 4 steps later.
                 let (value, effect) = (at as i64 + 1, 100 + 10 * at as u64);
-                let outcome = match fate {
+                let outcome = match ending {
                     0..=5 => Outcome::Acknowledged,
                     6 => Outcome::Failed,
                     _ => Outcome::Unknown,
                 };
-                if fate != 6 && fate != 8 {
+                if ending != 6 && ending != 8 {
                     last.entry(key).or_default().push(value);
                 }
                 let (invoked, completed) = (effect - 1 - 10 * before, effect + 1 + 10 * after);

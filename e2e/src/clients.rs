@@ -12,7 +12,7 @@ use axum::{
 };
 use pgherd_e2e::{
     Result,
-    ordinary::{Fate, Load, Report, Run, STEP_MS},
+    ordinary::{ClientState, Load, Report, Run, STEP_MS},
 };
 use tokio::{sync::watch, task::JoinSet, time::sleep};
 
@@ -70,7 +70,7 @@ async fn begin(State(shared): State<Shared>, Json(run): Json<Run>) -> Json<()> {
     (clients.tasks, clients.finish, clients.reports) = (JoinSet::new(), watch::Sender::new(false), Vec::new());
     for (service, habit) in run.clients {
         let host = format!("{service}.{}.svc", clients.namespace);
-        let report = Arc::new(Mutex::new(Report { service, habit, fate: Fate::Starting, transactions: 0 }));
+        let report = Arc::new(Mutex::new(Report { service, habit, state: ClientState::Starting, transactions: 0 }));
         clients.reports.push(Arc::clone(&report));
         let (connector, finish) = (Arc::clone(&clients.connector), clients.finish.subscribe());
         clients.tasks.spawn(Member { connector, host, run: run.number, finish, report }.live(habit));

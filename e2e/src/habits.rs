@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::{SinkExt, TryStreamExt, future::try_join_all};
 use pgherd_e2e::{
     Result,
-    ordinary::{Fate, Habit, Report},
+    ordinary::{ClientState, Habit, Report},
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -82,13 +82,13 @@ pub(crate) struct Member {
 
 impl Member {
     pub(crate) async fn live(self, habit: Habit) {
-        let fate = match self.follow(habit).await {
-            Ok(()) => Fate::Done,
+        let state = match self.follow(habit).await {
+            Ok(()) => ClientState::Done,
             Err(error) => {
-                Fate::Failed(format!("{error}: {}", error.source().map(ToString::to_string).unwrap_or_default()))
+                ClientState::Failed(format!("{error}: {}", error.source().map(ToString::to_string).unwrap_or_default()))
             }
         };
-        self.note(|report| report.fate = fate);
+        self.note(|report| report.state = state);
     }
 
     fn note(&self, change: impl FnOnce(&mut Report)) {
@@ -96,7 +96,7 @@ impl Member {
     }
 
     fn note_running(&self) {
-        self.note(|report| report.fate = Fate::Running);
+        self.note(|report| report.state = ClientState::Running);
     }
 
     async fn open(&self, more: &str) -> Result<Session> {

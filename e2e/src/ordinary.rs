@@ -36,7 +36,7 @@ pub enum Habit {
 
 /// What has become of a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Fate {
+pub enum ClientState {
     /// It has not reached its habit yet.
     Starting,
     /// It is working, or hangs.
@@ -55,7 +55,8 @@ pub struct Report {
     /// What it does.
     pub habit: Habit,
     /// What has become of it.
-    pub fate: Fate,
+    #[serde(rename = "fate")]
+    pub state: ClientState,
     /// The transactions of a steady client.
     pub transactions: u64,
 }

@@ -12,13 +12,13 @@ use serde::Serialize;
 use tokio::process::Child;
 
 use crate::{
+    fake_agent::ready_segments,
     figures::Figures,
     link::Link,
     meter::{Cost, Meter},
     peers::{PGHERD, Peer},
     place::{Place, Side},
     servers::Server,
-    stand_in::ready_segments,
 };
 
 /// One way to archive.
@@ -132,7 +132,7 @@ impl Waiting {
 
     /// Fetches all segments, and then compares them with those in pg_wal.
     async fn fetch(&self, place: &Place, server: &Server<'_>, peer: &Peer) -> Result<Cost> {
-        let _stand_in = if peer.name == PGHERD { Some(start_stand_in(place, server).await?) } else { None };
+        let _fake_agent = if peer.name == PGHERD { Some(start_fake_agent(place, server).await?) } else { None };
         place.run(Side::Other, &["mkdir", "-p", "/work/fetched"]).await?;
         let cost = peer.measure(place, "fetch", &[format!("SEGMENTS={}", self.names.join(" "))]).await?;
         for name in &self.names {
@@ -146,7 +146,7 @@ impl Waiting {
 
     async fn archive(&self, place: &Place, server: &Server<'_>, peer: &Peer, function: &str) -> Result<Cost> {
         peer.call(place, "prepare").await?;
-        let _stand_in = if peer.name == PGHERD { Some(start_stand_in(place, server).await?) } else { None };
+        let _fake_agent = if peer.name == PGHERD { Some(start_fake_agent(place, server).await?) } else { None };
         for name in self.names.iter().filter(|name| !self.status(name, "ready").exists()) {
             fs::rename(self.status(name, "done"), self.status(name, "ready"))?;
         }
@@ -166,13 +166,13 @@ impl Waiting {
     }
 }
 
-/// The agent's stand-in, on the client's account; ends when dropped.
-pub(crate) async fn start_stand_in(place: &Place, server: &Server<'_>) -> Result<Child> {
+/// The fake agent, on the client's account; ends when dropped.
+pub(crate) async fn start_fake_agent(place: &Place, server: &Server<'_>) -> Result<Child> {
     let system_id = server.sql("SELECT system_identifier FROM pg_control_system()").await?;
     place.run(Side::Other, &["rm", "-f", "/run/pgherd/agent.sock"]).await?;
     let program = [
         "bench-backup",
-        "stand-in",
+        "fake-agent",
         "--location=/work/keys/pgherd.json",
         "--data=/work/data",
         &format!("--system-id={system_id}"),

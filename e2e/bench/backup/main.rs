@@ -9,6 +9,7 @@ mod archiving;
 mod azurite;
 mod compare;
 mod copy;
+mod fake_agent;
 mod figures;
 mod hosted;
 mod levels;
@@ -21,13 +22,13 @@ mod place;
 mod recovery;
 mod servers;
 mod sets;
-mod stand_in;
 mod table;
 
 use std::path::PathBuf;
 
 use archiving::Waiting;
 use clap::{Args, Parser, Subcommand, ValueEnum};
+use fake_agent::FakeAgentArgs;
 use figures::{Figures, Machine, Run, SetFigures};
 use link::Link;
 use peers::{NOT_MEASURED, PEERS, PGHERD, PGHERD_AZURITE, Peer};
@@ -35,7 +36,6 @@ use pgherd_e2e::Result;
 use place::{Place, Side};
 use servers::Server;
 use sets::Set;
-use stand_in::StandInArgs;
 
 /// Segments of WAL that are archived for each GiB of the data. They fill the widest window several times.
 const SEGMENTS: f64 = 48.0;
@@ -53,7 +53,7 @@ enum Command {
     /// Measures; run.sh calls it.
     Run(Box<RunArgs>),
     /// Stands in for pgherd's agent.
-    StandIn(StandInArgs),
+    FakeAgent(FakeAgentArgs),
     /// Recovers the newest backup with pgherd's real agent.
     Agent(agent::AgentArgs),
     /// Copies the instance into a folder, as the agent of a new replica does.
@@ -131,7 +131,7 @@ async fn main() -> Result<()> {
     let _ = rustls::crypto::ring::default_provider().install_default();
     match Cli::parse().command {
         Command::Run(args) => run(&args).await,
-        Command::StandIn(args) => stand_in::serve(args).await,
+        Command::FakeAgent(args) => fake_agent::serve(args).await,
         Command::Agent(args) => agent::run(args).await,
         Command::Copy { target } => copy::copy_instance(&target).await,
     }

@@ -16,7 +16,8 @@ use pgherd_e2e::{
 use serde::Serialize;
 
 use crate::{
-    archiving::start_stand_in,
+    archiving::start_fake_agent,
+    fake_agent::ready_segments,
     figures::{Figures, median},
     link::Link,
     meter::Meter,
@@ -24,7 +25,6 @@ use crate::{
     place::{Place, Side, last_lines},
     servers::Server,
     sets::Set,
-    stand_in::ready_segments,
 };
 
 /// As in `run.sh`.
@@ -159,7 +159,7 @@ async fn fill_store(place: &Place, args: &RecoveryArgs, peers: &[&Peer]) -> Resu
     println!("\nrecovery: filling");
     let server = Server::create(place).await?;
     Set::Tables.fill(place, &server, args.recovery_gib).await?;
-    let mut stand_in = start_stand_in(place, &server).await?;
+    let mut fake_agent = start_fake_agent(place, &server).await?;
     let mut commands = Vec::new();
     for peer in peers {
         peer.call(place, "prepare").await?;
@@ -192,7 +192,7 @@ async fn fill_store(place: &Place, args: &RecoveryArgs, peers: &[&Peer]) -> Resu
     server.set_archive_command("/bin/true").await?;
     let digest = server.sql(DIGEST).await?;
     server.remove().await?;
-    stand_in.kill().await?;
+    fake_agent.kill().await?;
     Ok(digest)
 }
 

@@ -40,7 +40,7 @@ start() { # NAME COMMAND...
 
 identities_up() {
   pki_up
-  # In this group it is queued like a pod, and the API server counts its requests apart from the stand-in's.
+  # In this group it is queued like a pod, and the API server counts its requests apart from those of the fake nodes.
   (cd "$STATE/pki" && certificate operator /O=system:serviceaccounts/CN=operator) >>"$LOGS/pki.log" 2>&1
   kubeconfig admin admin https://127.0.0.1:6443
   kubeconfig operator operator https://127.0.0.1:6443
@@ -69,11 +69,11 @@ control_plane_up() {
 
 inside() { # STATE BENCH-SCALE PGHERD ARGUMENT...
   STATE=$1
-  # The stand-in holds about a dozen connections for each cluster.
+  # The fake nodes hold about a dozen connections for each cluster.
   ulimit -n "$(ulimit -Hn)"
   ip link set lo up
   ip address add $CONTROL_IP/32 dev lo
-  # The pods' addresses, which src/stand_in/kubelet.rs gives out.
+  # The pods' addresses, which src/fake_nodes/kubelet.rs gives out.
   ip route add local 10.64.0.0/16 dev lo
   identities_up
   log "starting the control plane; logs are in $LOGS"

@@ -1,4 +1,4 @@
-//! What the tests with servers share: PostgreSQL, object stores with the stand-ins for Azure and Google, an imitation of an agent, ports and waiting.
+//! What the tests with servers share: PostgreSQL, object stores with the fakes of Azure and Google, an imitation of an agent, ports and waiting.
 //! Nothing here reaches a real cloud or a metadata address.
 #![forbid(unsafe_code)]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "only tests use this crate")]

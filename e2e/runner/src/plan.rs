@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_that_would_overrun_the_time_gives_way_to_shorter_ones() {
+    fn a_unit_that_would_overrun_the_time_yields_to_shorter_ones() {
         let results = [("b", "1", Verdict::Passed, "old", 9), ("b", "2", Verdict::Passed, "old", 2)];
         assert_eq!(list_batches(&results, minutes(5)), ["b2"]);
         assert!(list_batches(&[("a", "1", Verdict::Passed, "old", 0)], Duration::ZERO).is_empty());

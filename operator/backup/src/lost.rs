@@ -17,7 +17,7 @@ use crate::{
 
 const KIND: ObjectKind = ObjectKind::BranchNote;
 
-/// All notes of an archive, whatever their fate.
+/// All notes of an archive, whatever their classification.
 ///
 /// # Errors
 /// [`NoteError`] also for a damaged note, because that one may be about lost commits.
@@ -47,7 +47,10 @@ pub async fn note(
 /// Notes that a user no longer needs the commits of a branch.
 pub async fn dismiss(store: &ObjectStore, location: &ClusterLocation, branch: &LostBranch) -> Result<(), StoreError> {
     store
-        .put(&render_key(location, branch), render(&LostBranch { fate: BranchVerdict::Dismissed, ..branch.clone() }))
+        .put(
+            &render_key(location, branch),
+            render(&LostBranch { classification: BranchVerdict::Dismissed, ..branch.clone() }),
+        )
         .await
 }
 

@@ -6,12 +6,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use pgherd_core::backup::windows::Allowance;
+use pgherd_core::backup::windows::TransferBudget;
 
-/// What this process may spend on the object store. The agent asks `InstanceConfig::allowance` instead.
+/// What this process may spend on the object store. The agent asks `InstanceConfig::transfer_budget` instead.
 #[must_use]
-pub fn observe_allowance(parallelism: Option<u32>) -> Allowance {
-    Allowance { memory: observe_memory_limit(), parallelism }
+pub fn observe_transfer_budget(parallelism: Option<u32>) -> TransferBudget {
+    TransferBudget { memory: observe_memory_limit(), parallelism }
 }
 
 /// The lowest limit of this process's control groups, or else the machine's memory, in bytes. It reads a few small files, and a pod

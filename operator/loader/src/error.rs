@@ -25,8 +25,8 @@ pub enum LoadError {
     #[error("the load can't use a file or start a program: {0}")]
     File(#[from] io::Error),
     /// The text says what the primary lacks, and what helps.
-    #[error("the load has given way, because {0}")]
-    GaveWay(String),
+    #[error("the load was stopped, because {0}")]
+    Yielded(String),
     #[error("the load was ended")]
     Ended,
 }

@@ -21,7 +21,7 @@ use pgherd_backup::{
 };
 use pgherd_core::backup::{
     record::{BackupLocation, ClusterLocation, StoreConfig},
-    windows::{Allowance, Beside},
+    windows::{Beside, TransferBudget},
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -171,7 +171,7 @@ async fn a_backup_with_the_memory_of_its_job_has_many_parts_on_their_way_to_a_sl
         .proxy
         .inject(Fault::Stall, usize::MAX, 1, move |head| is_part(head) && count.fetch_add(1, Ordering::SeqCst) < 99);
     let mut options = BackupOptions::new(fixture.connect.clone(), fixture.through.clone());
-    options.fit(Allowance { memory: Some(1 << 30), parallelism: None }, Beside::Nobody);
+    options.fit(TransferBudget { memory: Some(1 << 30), parallelism: None }, Beside::Nobody);
     let running = tokio::spawn(run_backup(options, watch::Sender::default(), CancellationToken::new()));
     crate::wait_until("20 parts wait for their answers", async || parts.load(Ordering::SeqCst) >= 20).await;
     running.abort();

@@ -23,7 +23,7 @@ use pgherd_backup::{
 };
 use pgherd_core::backup::{
     record::{BackupLocation, BackupRecord, ClusterLocation},
-    windows::Allowance,
+    windows::TransferBudget,
 };
 use proptest::{
     prelude::*,
@@ -68,8 +68,8 @@ pub(crate) async fn restore_until(
     percent: u64,
 ) -> bool {
     let store = ObjectStore::connect(&location.cluster.store).await.unwrap();
-    let allowance = Allowance { memory: Some(4 << 30), parallelism: None };
-    let settings = RestoreSettings { combine, continues: true, allowance, ..RestoreSettings::default() };
+    let transfer_budget = TransferBudget { memory: Some(4 << 30), parallelism: None };
+    let settings = RestoreSettings { combine, continues: true, transfer_budget, ..RestoreSettings::default() };
     let ((sender, mut progress), cancel) = (watch::channel(RestoreProgress::default()), CancellationToken::new());
     let interrupt = async {
         let is_there = |now: &RestoreProgress| now.bytes_total.is_some_and(|all| now.bytes_done * 100 >= all * percent);

@@ -1,4 +1,4 @@
-//! An archive that is too long to be listed whole by each look, in real stores. Its segments are stand-ins of one byte.
+//! An archive that is too long to be listed whole by each look, in real stores. Its segments are placeholders of one byte.
 
 use std::sync::{
     Arc,

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # pgherd, with its defaults, or with one LEVEL of compression where that is given. A backup carries its WAL, so none is archived beside
-# it; for the archive the benchmark starts a stand-in for the agent.
+# it; for the archive the benchmark starts a fake agent.
 version() { pgherd --version; }
 backup() {
   pgherd backup --location keys/pgherd.json --host "$PGHOST" --tls-ca "$PGSSLROOTCERT" ${RATE:+--max-rate "$RATE"} ${LEVEL:+--level "$LEVEL"} "$@"

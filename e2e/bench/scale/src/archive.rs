@@ -1,4 +1,4 @@
-//! `make bench-archive`: how long the plan of a restore takes in a long archive. A stand-in for the store answers each request late, and
+//! `make bench-archive`: how long the plan of a restore takes in a long archive. A fake store answers each request late, and
 //! computes its listings, so it needs no memory for the keys.
 
 use std::{collections::HashMap, error::Error, sync::Arc, time::Duration};

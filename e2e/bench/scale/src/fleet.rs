@@ -1,4 +1,4 @@
-//! What the stand-in and the measurements share: every cluster, and what was seen of it. It sends no request.
+//! What the fake nodes and the measurements share: every cluster, and what was seen of it. It sends no request.
 
 use std::{
     collections::BTreeMap,
@@ -13,7 +13,7 @@ use kube::Client;
 use pgherd_agent::base::causes::describe_chain;
 use tokio::{sync::watch, time::Instant};
 
-use crate::{Args, stand_in::database::Database};
+use crate::{Args, fake_nodes::database::Database};
 
 pub(crate) const INSTANCES: usize = 3;
 /// The StatefulSet controller's work for one set grows with the objects in its namespace.
@@ -87,7 +87,7 @@ impl Fleet {
         self.is_api_slow.load(Relaxed).then(|| Duration::from_millis(self.args.slow_ms))
     }
 
-    /// For errors after which the stand-in goes on, as kubelets and agents do.
+    /// For errors after which the fake nodes go on, as kubelets and agents do.
     pub(crate) fn complain(&self, about: &str, error: &(dyn std::error::Error + 'static)) {
         if self.errors.fetch_add(1, Relaxed) < ERRORS_SHOWN {
             eprintln!("warning: {about}: {}", describe_chain(error));

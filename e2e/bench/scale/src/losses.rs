@@ -8,9 +8,9 @@ use tokio::time::{Instant, sleep};
 use crate::{
     clusters::{wait_at_rest, wait_recovered},
     error::{Error, Result, until},
+    fake_nodes::database::{Database, Loss},
     fleet::{Cluster, Fleet, INSTANCES},
     report::Report,
-    stand_in::database::{Database, Loss},
 };
 
 /// Between two losses. No divisor of a second, so that they meet every phase of reconciles and renewals.

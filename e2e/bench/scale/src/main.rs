@@ -4,6 +4,7 @@
 
 mod clusters;
 mod error;
+mod fake_nodes;
 mod fleet;
 mod losses;
 mod meter;
@@ -11,7 +12,6 @@ mod operator;
 mod parts;
 mod relay;
 mod report;
-mod stand_in;
 
 use std::{path::PathBuf, process::ExitCode, sync::Arc};
 
@@ -82,7 +82,7 @@ async fn run(args: Args) -> Result<()> {
     let config = Config::from_custom_kubeconfig(file, &KubeConfigOptions::default()).await;
     let client = Client::try_from(config.doing("use the kubeconfig")?).doing("make a client")?;
     let fleet = Arc::new(Fleet::new(args, client));
-    stand_in::start(&fleet);
+    fake_nodes::start(&fleet);
     relay::start(&fleet).await?;
     tokio::spawn(clusters::observe(Arc::clone(&fleet)));
     let mut report = Report::default();

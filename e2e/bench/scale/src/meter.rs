@@ -42,7 +42,7 @@ fn sum_fields(text: &str, fields: &[usize]) -> Result<f64> {
 
 /// Milliseconds of processor time. The machine's show whether something else ran.
 pub(crate) fn observe_processors(fleet: &Fleet, operator: Option<u32>) -> Result<Counters> {
-    let mut pids = vec![("stand-in", "self".to_owned())];
+    let mut pids = vec![("fake nodes", "self".to_owned())];
     pids.extend(operator.map(|pid| ("operator", pid.to_string())));
     for name in ["apiserver", "etcd", "controller-manager"] {
         pids.push((name, read(fleet.args.state.join(format!("{name}.pid")))?));

@@ -12,12 +12,12 @@ use tokio::time::{Instant, sleep};
 use crate::{
     clusters::{create_all, mend, spoil, wait_at_rest},
     error::Result,
+    fake_nodes::database::Loss,
     fleet::{Cluster, Fleet, Seen, Tally},
     losses::{lose_all, lose_in_turn, lose_zone, report_reactions},
     meter::{observe_processors, observe_requests, report_memory},
     operator::{Operator, Route},
     report::Report,
-    stand_in::database::Loss,
 };
 
 const LOST_AT_ONCE: usize = 50;
@@ -206,7 +206,7 @@ impl<'a> Bench<'a> {
 
     fn report_health(&mut self) -> Result<()> {
         let troubles = [
-            ("errors of the stand-in", self.fleet.errors.swap(0, Relaxed)),
+            ("errors of the fake nodes", self.fleet.errors.swap(0, Relaxed)),
             ("renewals later than the fencing time", self.fleet.late_renewals.swap(0, Relaxed)),
             ("leads that this operator has lost so far", self.operator.count_lost_leads()?),
         ];

@@ -11,8 +11,8 @@ use tokio::{
 
 use crate::{
     error::{Doing, Result},
+    fake_nodes::accept_all,
     fleet::Fleet,
-    stand_in::accept_all,
 };
 
 /// Both as in `run.sh`.

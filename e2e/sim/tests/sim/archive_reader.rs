@@ -1,4 +1,4 @@
-//! The simulated store as a witness. The requests and the placing of segments are restated here. What follows from an answer is
+//! The simulated store as a source of evidence. The requests and the placing of segments are restated here. What follows from an answer is
 //! decided by the agent's and the operator's own code.
 
 use std::{sync::Arc, time::Duration};

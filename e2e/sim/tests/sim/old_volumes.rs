@@ -1,5 +1,5 @@
 //! Volumes that go back to an earlier state of any volume of the run, or that are emptied. One rule holds whatever the path is (I20):
-//! every acknowledged commit that a reachable witness knows is served, or its loss was requested or is reported.
+//! every acknowledged commit for which there is reachable evidence is served, or its loss was requested or is reported.
 
 use std::{
     collections::BTreeSet,
@@ -27,7 +27,7 @@ use crate::{
     world::World,
 };
 
-/// A witness counts as reachable if it has been there for this long.
+/// Evidence counts as reachable if it has been there for this long.
 const PRESENT_FOR: Duration = Duration::from_secs(20);
 /// A position in the Lease is at most this old when it is written.
 const POSITION_AGE: Duration = Duration::from_secs(4);
@@ -116,7 +116,7 @@ pub(crate) fn draw_old_volumes(random: &Random, instances: u32) -> Vec<Planned> 
     vec![other, planned(Fault::OldVolumes(Replacement { primary, replicas, occasion, has_store }), at, 1)]
 }
 
-/// Keeps the states of all volumes and what the witnesses know, and forces a failover that stays blocked, as its status advises.
+/// Keeps the states of all volumes and what the evidence shows, and forces a failover that stays blocked, as its status advises.
 pub(crate) async fn watch_past(world: Arc<World>) {
     let (mut position, mut blocked_for) = (None, 0);
     for second in 0_u32.. {
@@ -130,7 +130,7 @@ pub(crate) async fn watch_past(world: Arc<World>) {
         }
         let lease = world.api.get("leases", "web", "shop").unwrap_or_default();
         let written = lease["metadata"]["annotations"][LSN_ANNOTATION].as_str().map(str::to_owned);
-        note_witnesses(&world, written.is_some() && written != position);
+        note_evidence(&world, written.is_some() && written != position);
         position = written;
         let cluster = world.cluster().unwrap_or_default();
         let is_blocked = condition(&cluster, FAILOVER_BLOCKED).is_some_and(|said| said["status"] == "True");
@@ -142,7 +142,7 @@ pub(crate) async fn watch_past(world: Arc<World>) {
     }
 }
 
-fn note_witnesses(world: &World, has_new_position: bool) {
+fn note_evidence(world: &World, has_new_position: bool) {
     let running = world.running();
     let last_commit = world.ledger.lock().unwrap().acknowledged.values().copied().max().unwrap_or_default();
     let mut facts = world.past.facts.lock().unwrap();
@@ -243,7 +243,9 @@ pub(crate) fn check_first_commit(world: &World, pod: &str, served: &BTreeSet<u64
     // An asynchronous failover reports its loss. A loss that is called unknown is not reported.
     let is_reported = register.and_then(|it| it.failover?.possible_loss_bytes).is_some_and(|bytes| bytes > 0);
     if lost > 0 && !facts.is_forced && !is_reported {
-        world.violate(format!("I20: {pod} takes writes without {lost} acknowledged commits that a witness knows"));
+        world.violate(format!(
+            "I20: {pod} takes writes without {lost} acknowledged commits for which there is evidence"
+        ));
     }
     facts.judged.extend(missing.into_iter().map(|(id, _)| *id));
     (facts.is_forced, facts.is_new_cluster) = (false, false);

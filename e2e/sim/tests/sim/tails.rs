@@ -20,7 +20,7 @@ use pgherd_agent::{
     volume::VolumeError,
 };
 use pgherd_core::{
-    backup::lost::{BranchVerdict, LostBranch, decide_fate},
+    backup::lost::{BranchVerdict, LostBranch, classify_branch},
     postgres::{
         lsn::Lsn,
         rewind::{DiscardedCommits, DiscardedWal},
@@ -94,10 +94,10 @@ impl TailStorage for Tails {
 
     async fn find_lost(&self, agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {
         let timeline = tail.history.timeline;
-        let fate =
-            agent.lease.known().map_or(BranchVerdict::Lost, |register| decide_fate(&register, timeline, tail.fork));
+        let classification =
+            agent.lease.known().map_or(BranchVerdict::Lost, |register| classify_branch(&register, timeline, tail.fork));
         let may_have_commits = !self.read(wal, tail).is_ok_and(|commits| commits.is_empty());
-        (fate == BranchVerdict::Lost && may_have_commits).then(|| LostBranch {
+        (classification == BranchVerdict::Lost && may_have_commits).then(|| LostBranch {
             timeline,
             from_lsn: tail.fork,
             to_lsn: tail.end,
@@ -105,7 +105,7 @@ impl TailStorage for Tails {
             system_id: None,
             shared_after: None,
             found_at: second().parse().unwrap(),
-            fate,
+            classification,
         })
     }
 

@@ -11,7 +11,7 @@ use pgherd_e2e::{
     containers,
     kubectl::{apply, kubectl},
     nodes, operators,
-    ordinary::{ClientsPod, Fate, Habit, Report, Run},
+    ordinary::{ClientState, ClientsPod, Habit, Report, Run},
     partition::{self, Direction},
     postgres::psql,
     wait::{Polled, until},
@@ -136,9 +136,9 @@ impl Stage {
         let run = Run { number: self.run, clients: self.routes.list_clients() };
         until("a whole set of clients", TIMEOUT / 4, async || {
             self.pod.begin(&run).await?;
-            self.wait("the clients to start", |report| report.fate != Fate::Starting).await?;
+            self.wait("the clients to start", |report| report.state != ClientState::Starting).await?;
             let reports = self.wait_steady(20).await?;
-            let all_run = reports.iter().all(|report| report.fate == Fate::Running);
+            let all_run = reports.iter().all(|report| report.state == ClientState::Running);
             if !all_run {
                 self.end_queries().await?;
             }
@@ -160,7 +160,8 @@ impl Stage {
     /// Waits until each steady client has run so many more transactions, or has failed.
     async fn wait_steady(&self, more: u64) -> Result<Vec<Report>> {
         let goal = self.pod.reports().await?.iter().map(|report| report.transactions).max().unwrap_or_default() + more;
-        let is_there = |it: &Report| it.habit != Habit::Steady || it.fate != Fate::Running || it.transactions >= goal;
+        let is_there =
+            |it: &Report| it.habit != Habit::Steady || it.state != ClientState::Running || it.transactions >= goal;
         self.wait("the steady clients", is_there).await
     }
 
@@ -170,7 +171,7 @@ impl Stage {
             format!("SET synchronous_commit = local; INSERT INTO finished VALUES ({run}); NOTIFY finished_{run}");
         psql(&self.cluster.namespace, &self.cluster.primary().await?, "app", &finish).await?;
         self.pod.finish().await?;
-        self.wait("the clients to end", |it| it.fate != Fate::Running || comparison::may_hang(event, it)).await
+        self.wait("the clients to end", |it| it.state != ClientState::Running || comparison::may_hang(event, it)).await
     }
 
     /// All packets of the instance's pod vanish. The clients have to learn of that while it lasts.
@@ -181,7 +182,7 @@ impl Stage {
             if event == Event::PrimaryLost {
                 self.cluster.wait_term_after(term, TIMEOUT).await?;
             }
-            let has_learnt = |it: &Report| it.fate != Fate::Running || !self.routes.must_notice(event, it);
+            let has_learnt = |it: &Report| it.state != ClientState::Running || !self.routes.must_notice(event, it);
             self.wait("the clients of the lost instance to get an error", has_learnt).await?;
             self.finish(event).await
         };
@@ -190,8 +191,10 @@ impl Stage {
         outcome?;
         // Whether a reader has to wait for the instance depends on how soon its pooler has left the promoted replica.
         self.cluster.wait_ready(2).await?;
-        self.wait("the readers that have waited", |it| it.fate != Fate::Running || !comparison::awaits_replica(it))
-            .await
+        self.wait("the readers that have waited", |it| {
+            it.state != ClientState::Running || !comparison::awaits_replica(it)
+        })
+        .await
     }
 
     /// All packets of the clients' pod vanish. The instances and the poolers have to free their locks while that lasts.
@@ -239,7 +242,8 @@ impl Stage {
 
     /// Keepalives can't end a connection on which a statement is under way, so the idle clients get time to notice the loss first.
     async fn wait_keepalives(&self) -> Result<()> {
-        let is_clock = |it: &Report| it.service == "c-rw" && it.habit == Habit::Steady && it.fate == Fate::Running;
+        let is_clock =
+            |it: &Report| it.service == "c-rw" && it.habit == Habit::Steady && it.state == ClientState::Running;
         let now = self.pod.reports().await?.into_iter().find(is_clock).map_or(0, |clock| clock.transactions);
         self.wait("the keepalives", |it| !is_clock(it) || it.transactions >= now + LONG_TIME / 2).await.map(drop)
     }

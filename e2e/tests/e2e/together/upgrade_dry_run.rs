@@ -106,7 +106,7 @@ async fn a_dry_run_that_outgrows_the_pod_ends_before_a_client_does() -> Result<(
         let create = "INSERT INTO pg_largeobject_metadata SELECT n, 10, NULL FROM generate_series(100000, 1600000) n";
         psql(namespace, "c-0", "app", create).await?;
         cluster.patch(json!({"spec": {"version": 17, "updates": {"majorVersion": "InPlace"}}})).await?;
-        let why = until("the dry run to give way", TIMEOUT, async || {
+        let why = until("the dry run to yield", TIMEOUT, async || {
             let message = cluster.status().await?.upgrade.and_then(|upgrade| upgrade.message).unwrap_or_default();
             Ok(if message.contains("no dry run") { Polled::Done(message) } else { Polled::NotYet(message) })
         })

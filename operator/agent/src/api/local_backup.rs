@@ -33,7 +33,7 @@ const CLEANUP: Duration = Duration::from_secs(60);
 /// The task is short, and the process reads it at once.
 const TASK_TIMEOUT: Duration = Duration::from_secs(10);
 const PIECE: usize = 16 << 10;
-/// The lowest priority, as `nice` has it: the process gives way to PostgreSQL, which itself runs with 10. The disk's scheduler goes by it too.
+/// The lowest priority, as `nice` has it: the process yields to PostgreSQL, which itself runs with 10. The disk's scheduler goes by it too.
 const NICENESS: &str = "19";
 
 /// Why there is no backup.
@@ -92,7 +92,7 @@ fn build_task(agent: &Agent, request: LocalBackupRequest) -> Result<Vec<u8>, Loc
         socket_dir: layout.socket_dir.display().to_string(),
         port: layout.postgres_port,
         user: SUPERUSER.to_owned(),
-        allowance: agent.config().allowance(observe_memory_limit()),
+        transfer_budget: agent.config().transfer_budget(observe_memory_limit()),
     };
     serde_json::to_vec(&task).map_err(|error| LocalBackupError::Start(error.into()))
 }

@@ -87,15 +87,15 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
         replaced.extend(own::check_app_password(agent, &session, &request.roles).await?);
     }
     // Without that note, no role's first record knows what was granted by hand. That must not keep applications from their roles.
-    if request.witness.is_some()
+    if request.author.is_some()
         && let Err(error) = record::note_older_roles(&session).await
     {
         tracing::warn!(%error, "failed to note which roles have rights already");
     }
-    if let Some(witness) = &request.witness {
+    if let Some(author) = &request.author {
         let owned = request.roles.iter().flat_map(|role| &role.databases).filter(|it| it.access == Access::Owner);
         let names = Vec::from_iter(owned.map(|database| database.name.as_str()));
-        change_record(&session, |record| record.keep_declared(&witness.into(), &names)).await?;
+        change_record(&session, |record| record.keep_declared(&author.into(), &names)).await?;
     }
     tenants::close_databases(&session, &sessions).await?;
     replaced.extend(grant_declared(&session, &sessions, &mut report).await);
@@ -104,7 +104,7 @@ pub async fn apply_roles(agent: &Agent, request: &RolesRequest) -> Result<RolesR
         revocation::revoke_removed(&session, &sessions, role, &mut report).await?;
     }
     let problems = &mut report.problems;
-    if let Some(spec) = request.witness.as_ref().filter(|_| request.is_whole_spec) {
+    if let Some(spec) = request.author.as_ref().filter(|_| request.is_whole_spec) {
         problems.extend(revocation::find_remains(&session, spec, &request.roles).await?);
     }
     if request.is_whole_spec {
@@ -207,7 +207,7 @@ async fn make_role(session: &Session, sessions: &Sessions<'_>, role: &WantedRole
         refuse_power(session, role, has_role(session, &role.name).await?).await?;
     }
     tenants::claim_role(session, sessions, role).await?;
-    let stored = Stored::declare(session, sessions.request.witness.as_ref(), role).await?;
+    let stored = Stored::declare(session, sessions.request.author.as_ref(), role).await?;
     Ok((stored, put_role(session, role).await?))
 }
 

@@ -64,7 +64,7 @@ pub(crate) fn decide_retry_budget(register: &Register) -> Duration {
 
 /// How much WAL may be on its way at the same time. A pod that is resized gets another answer.
 pub(super) fn observe_window(agent: &Agent, beside: Beside) -> WalWindow {
-    agent.config().allowance(observe_memory_limit()).wal(beside)
+    agent.config().transfer_budget(observe_memory_limit()).wal(beside)
 }
 
 /// Where this cluster's own archive is.

@@ -109,7 +109,7 @@ impl Board {
             agent_version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             resume: Some(ResumeStatus::default()),
             first_timeline: None,
-            token_fate: None,
+            token_state: None,
             awaits_masking: false,
             digest: None,
         };

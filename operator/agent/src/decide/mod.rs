@@ -239,12 +239,12 @@ pub fn decide_local(input: &LocalInput<'_>) -> LocalStep {
     }
 }
 
-/// Data that can't start gives way only to a copy or a restore of the same database, and never to a new one (I18). None where the rules for
+/// Data that can't start yields only to a copy or a restore of the same database, and never to a new one (I18). None where the rules for
 /// an instance without data apply.
 fn decide_unusable(input: &LocalInput<'_>) -> Option<LocalStep> {
     let DataView::Unusable { defect, lineage } = input.data else { return None };
     let register = input.register;
-    let may_give_way = match defect {
+    let may_yield = match defect {
         // PGDATA holds nothing, and the guard decides on what lies beside it.
         Defect::MovedAside | Defect::AwaitsRestore => true,
         // A stored marker may not say which database was rewound. The guard never deletes such a directory.
@@ -254,7 +254,7 @@ fn decide_unusable(input: &LocalInput<'_>) -> Option<LocalStep> {
     let found = format!("the data on its volume can't start, because {defect}");
     let step = match (&register.holder, &register.system_id) {
         (None, _) => LocalStep::Wait(found),
-        (Some(_), Some(_)) if may_give_way => return None,
+        (Some(_), Some(_)) if may_yield => return None,
         (Some(_), _) => {
             LocalStep::Fail(format!("{found}. pgherd does not replace it, because it may belong to another database"))
         }

@@ -94,7 +94,7 @@ fn a_cluster_that_has_a_system_id_is_never_initialised_again() {
 }
 
 #[test]
-fn data_that_cannot_start_gives_way_only_to_the_same_database() {
+fn data_that_cannot_start_yields_only_to_the_same_database() {
     let step = |register: &Register, defect, system_id: Option<&str>| {
         let lineage = Lineage { system_id: system_id.map(str::to_owned), upgraded_from: None };
         decide(register, &DataView::Unusable { defect, lineage }, &PostgresView::Stopped)

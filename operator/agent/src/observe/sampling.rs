@@ -127,7 +127,7 @@ async fn sample(
     open.sample().await.map(Some)
 }
 
-/// Waits for the answer. While it is late, the status says so and busy clients have to give way.
+/// Waits for the answer. While it is late, the status says so and busy clients have to yield.
 async fn await_sample<T>(agent: &Agent, answer: impl Future<Output = T>) -> T {
     let mut answer = pin!(answer);
     loop {

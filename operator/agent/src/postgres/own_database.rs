@@ -10,7 +10,7 @@ use crate::base::layout::Layout;
 
 pub(super) const OWN_DATABASE: &str = "postgres";
 /// Stands in while [`OWN_DATABASE`] is missing or closed. A session there must be short, because it blocks every `CREATE DATABASE`.
-pub(super) const STAND_IN: &str = "template1";
+pub(super) const FALLBACK_DATABASE: &str = "template1";
 pub(super) const CREATE_OWN_DATABASE: &str = "CREATE DATABASE postgres TEMPLATE template0";
 
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -27,7 +27,7 @@ pub async fn ensure_own_database(layout: &Layout) -> Result<bool, SqlError> {
         connected => return connected.map(|_| false),
     }
     tracing::warn!("the database postgres does not exist; creating it again");
-    let session = Session::connect_own(layout, STAND_IN, TIMEOUT).await?;
+    let session = Session::connect_own(layout, FALLBACK_DATABASE, TIMEOUT).await?;
     session.execute("SET synchronous_commit = local").await?;
     match session.execute(CREATE_OWN_DATABASE).await {
         // Somebody else may have created it meanwhile.

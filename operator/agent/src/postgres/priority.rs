@@ -33,7 +33,7 @@ const SPARED: [&str; 10] = [
 
 /// Gives the server's priority to a process that the agent has just started. Its children inherit it.
 pub(crate) fn lower_child(child: &Child) {
-    // Outside a container, the process would also give way to everything else on the machine.
+    // Outside a container, the process would also yield to everything else on the machine.
     let is_in_container = getppid().is_some_and(Pid::is_init);
     if let Some(pid) = child.id().and_then(|pid| i32::try_from(pid).ok()).filter(|_| is_in_container) {
         lower(pid, SERVER_NICENESS);
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_give_way_and_the_processes_that_commits_depend_on_do_not() {
+    fn clients_yield_and_the_processes_that_commits_depend_on_do_not() {
         for (title, is_lowered) in [
             ("postgres: shop: app app 10.244.1.7(41234) DO", true),
             ("postgres: shop: postgres app [local] DO", true),

@@ -45,7 +45,7 @@ use crate::{
 const HURRY_MS: u64 = 15_000;
 const HURRIED_PAUSE: Duration = Duration::from_millis(100);
 
-/// The WAL archive as a witness of what a member lacks. The real one is in the step `catch_up`, and the simulation has its own.
+/// The WAL archive as evidence of what a member lacks. The real one is in the step `catch_up`, and the simulation has its own.
 #[async_trait]
 pub trait ArchiveReader: Send + Sync {
     /// How the archive relates to this content. It waits only a few seconds for the store.

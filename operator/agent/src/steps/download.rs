@@ -101,12 +101,12 @@ pub(super) async fn download(
 /// When the image has no PostgreSQL.
 pub(super) fn build_restore_settings(agent: &Agent) -> Result<RestoreSettings, PostgresError> {
     let combine = Some(Binaries::observe()?.program("pg_combinebackup"));
-    let mut allowance = agent.config().allowance(observe_memory_limit());
+    let mut transfer_budget = agent.config().transfer_budget(observe_memory_limit());
     if agent.server.role().is_some() {
-        allowance.memory = allowance.memory.map(|memory| memory / PART_BESIDE_SERVER);
+        transfer_budget.memory = transfer_budget.memory.map(|memory| memory / PART_BESIDE_SERVER);
     }
     let accepted_losses = agent.config().accepted_losses.clone();
-    Ok(RestoreSettings { combine, allowance, accepted_losses, ..RestoreSettings::default() })
+    Ok(RestoreSettings { combine, transfer_budget, accepted_losses, ..RestoreSettings::default() })
 }
 
 /// Shows a copy's progress for as long as the sender lives.

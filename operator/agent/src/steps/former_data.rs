@@ -4,7 +4,7 @@ use pgherd_core::cluster::register::Register;
 
 use super::stop::stop_now;
 use crate::{
-    archive::upload::last_wal::{self, Fate},
+    archive::upload::last_wal::{self, DataDisposition},
     state::{agent::Agent, error::StepError},
     volume::before_restore,
 };
@@ -19,7 +19,7 @@ pub async fn settle(agent: &Agent, register: &Register) -> Result<bool, StepErro
         return Ok(false);
     }
     if before_restore::is_complete(layout)? {
-        last_wal::keep(agent, register, &before_restore::locate(layout), Fate::GivenUp)?;
+        last_wal::keep(agent, register, &before_restore::locate(layout), DataDisposition::GivenUp)?;
         before_restore::give_up(layout)?;
         return Ok(false);
     }

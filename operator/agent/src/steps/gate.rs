@@ -1,4 +1,4 @@
-//! Brings this data directory's content and the witnesses' evidence before the gate (I20). Data that does not pass gives up the role,
+//! Brings this data directory's content and the evidence before the gate (I20). Data that does not pass gives up the role,
 //! and an election follows, in which it can get the missing WAL. [`pgherd_core::cluster::gate`] decides.
 
 use std::time::Duration;
@@ -41,7 +41,7 @@ pub(super) async fn pass_stopped(agent: &Agent, register: &Register) -> Result<P
     judge(agent, register, &content, evidence).await
 }
 
-/// The gate for a server that runs. It costs nothing after an election, which has asked the other witnesses.
+/// The gate for a server that runs. It costs nothing after an election, which has collected the other evidence.
 ///
 /// # Errors
 /// [`StepError::NotYet`] if it stays closed, or still replays its WAL.
@@ -98,7 +98,7 @@ async fn ask_volumes(agent: &Agent, content: &Content, system_id: &str) -> Vec<E
     let config = agent.config();
     let ask = |pod: String| async move {
         let observe = async { agent.server.postgres.meet(&locate(agent, &pod)).await?.observe().await };
-        // An instance that is unreachable is no witness.
+        // An instance that is unreachable gives no evidence.
         let state = timeout(PEER_TIMEOUT, observe).await.ok()?.ok()?;
         let theirs = Content { history: content.history.clone(), lsn: state.lsn };
         (state.system_id == system_id && theirs.lsn > content.lsn).then_some(Evidence::Volume(pod, theirs))

@@ -9,11 +9,11 @@ use pgherd_core::{
     agent_api::{DataSource, Phase, SourceReport},
     backup::{
         branches::can_archive_branch,
-        lost::{BranchVerdict, decide_fate},
+        lost::{BranchVerdict, classify_branch},
     },
     cluster::{
         register::Register,
-        removal::commits::{Dispensable, Whereabouts, prove_dispensable},
+        removal::commits::{SafeToDelete, Whereabouts, prove_safe_to_delete},
     },
     postgres::{lsn::Lsn, timeline::TimelineHistory},
 };
@@ -31,7 +31,7 @@ use crate::{
     archive::{
         divergent::{Book, keep_tail},
         upload::{
-            last_wal::{self, Fate},
+            last_wal::{self, DataDisposition},
             retained_wal,
         },
     },
@@ -125,10 +125,10 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
         Plan::Copy { fork, why } => (fork, Some(why)),
     };
     // The primary from before a restore in place, if another instance has carried out that restore.
-    if decide_fate(register, own.history.timeline, fork) == BranchVerdict::Requested
+    if classify_branch(register, own.history.timeline, fork) == BranchVerdict::Requested
         && can_archive_branch(&own.history, fork, &theirs.history)
     {
-        last_wal::keep(agent, register, &agent.layout.pgdata, Fate::GivenUp)?;
+        last_wal::keep(agent, register, &agent.layout.pgdata, DataDisposition::GivenUp)?;
     }
     // What a restore in place left on purpose is in the archive already.
     let left = register.restore_of_term().is_some() && !local.was_primary;
@@ -138,7 +138,7 @@ pub async fn rejoin(agent: &Agent, register: &Register, pod: &str) -> Result<(),
     } else {
         keep_wal(agent, &mut book, &local, &own, fork).await?
     };
-    let commits = match (prove_dispensable(whereabouts), why) {
+    let commits = match (prove_safe_to_delete(whereabouts), why) {
         (Ok(commits), None) => commits,
         (Err(_), _) if !(agent.has_room)(&agent.layout) => {
             return Err(StepError::Unsaved {
@@ -284,7 +284,7 @@ async fn rewind_or_copy(
     upstream: &Upstream,
     theirs: &UpstreamState,
     old: &LocalState,
-    commits: Dispensable,
+    commits: SafeToDelete,
 ) -> Result<(), StepError> {
     agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
@@ -317,12 +317,12 @@ fn report(agent: &Agent, pod: &str, started: Instant) {
     agent.board.update(|status| status.source = Some(source));
 }
 
-/// This overwrites the commits beyond the fork, so it needs the proof that they are dispensable.
+/// This overwrites the commits beyond the fork, so it needs the proof that they are safe to delete.
 async fn rewind(
     agent: &Agent,
     upstream: &Upstream,
     history: &TimelineHistory,
-    _commits: Dispensable,
+    _commits: SafeToDelete,
 ) -> Result<(), StepError> {
     mark(&agent.layout, Purpose::Rewind)?;
     // One that was killed recovers first, from what pg_wal holds.

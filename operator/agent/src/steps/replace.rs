@@ -6,7 +6,7 @@ use pgherd_core::cluster::{
     register::Register,
     removal::{
         RemovalError,
-        commits::{Dispensable, prove_dispensable},
+        commits::{SafeToDelete, prove_safe_to_delete},
     },
 };
 
@@ -68,7 +68,7 @@ pub async fn remove_aside(agent: &Agent, primary: &str) -> Result<(), StepError>
         if still.history != theirs.history {
             return Err(StepError::NotYet("its old data directory stays: the primary has changed".to_owned()));
         }
-        match remove(&directory, Proof::Dispensable(describe_serving(agent, &register, primary, &still), commits)) {
+        match remove(&directory, Proof::SafeToDelete(describe_serving(agent, &register, primary, &still), commits)) {
             Err(VolumeError::Refused(why)) => {
                 return Err(StepError::NotYet(format!("its old data directory stays: {why}")));
             }
@@ -84,9 +84,10 @@ async fn prove_or_protect(
     register: &Register,
     primary: &UpstreamState,
     directory: &Path,
-) -> Result<Option<Dispensable>, StepError> {
+) -> Result<Option<SafeToDelete>, StepError> {
     let mut book = Book::open_for_step(agent).await?;
-    match Box::pin(locate_commits_aside(agent, &mut book, register, primary, directory)).await.map(prove_dispensable) {
+    match Box::pin(locate_commits_aside(agent, &mut book, register, primary, directory)).await.map(prove_safe_to_delete)
+    {
         Some(Ok(commits)) => return Ok(Some(commits)),
         Some(Err(why)) => {
             tracing::warn!(%why, "an old data directory stays until its commits are saved or given up");

@@ -154,7 +154,7 @@ async fn replay_all(agent: &Agent, term: Term, is_asked: bool, deadline: Instant
     }
 }
 
-/// A member that has run with the cluster until this failover needs no other witness, so an ordinary failover does not look.
+/// A member that has run with the cluster until this failover needs no other evidence, so an ordinary failover does not look.
 fn needs_look(agent: &Agent, is_asked: bool) -> bool {
     let is_in_doubt = agent.lease.known().is_some_and(|register| register.is_doubted);
     is_asked || is_in_doubt || !agent.server.has_seen_primary()

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use crate::{
     archive::upload::{
         backlog,
-        last_wal::{self, Fate},
+        last_wal::{self, DataDisposition},
     },
     base::{causes::describe_chain, clock::Boottime},
     lease::holding::{LeaseError, Seen},
@@ -133,7 +133,7 @@ async fn stop_and_give_up(agent: &Agent, term: Term, why: &str) -> Result<(), St
     let control = stop_cleanly(agent, why, mode, Duration::MAX).await;
     // A demotion uploads its last WAL before it ends. If this fails, the restore or the upgrade tries again before it replaces the data.
     if let Some(register) = agent.lease.known().filter(|it| it.awaits_restore() || it.awaits_upgrade())
-        && let Err(error) = last_wal::keep(agent, &register, &agent.layout.pgdata, Fate::MayServeAgain)
+        && let Err(error) = last_wal::keep(agent, &register, &agent.layout.pgdata, DataDisposition::MayServeAgain)
     {
         backlog::warn_of(&describe_chain(&error));
     }

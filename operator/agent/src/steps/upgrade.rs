@@ -8,7 +8,7 @@ use pgherd_core::{
 };
 
 use crate::{
-    archive::upload::last_wal::{self, Fate},
+    archive::upload::last_wal::{self, DataDisposition},
     base::{causes::describe_chain, layout::slot_name},
     features::upgrade::{
         UpgradeError, finish::finish, helper::Errand, meeting_place, notes::read_warnings, run_errand,
@@ -34,7 +34,7 @@ pub async fn upgrade(agent: &Agent, register: &Register, version: u32) -> Result
     }
     agent.server.postgres.stop(StopMode::Fast, agent.timeouts.stop).await;
     agent.server.set_role(None);
-    last_wal::keep(agent, register, &agent.layout.pgdata, Fate::MayServeAgain)?;
+    last_wal::keep(agent, register, &agent.layout.pgdata, DataDisposition::MayServeAgain)?;
     let note =
         read_warnings(&meeting_place(&agent.layout)).iter().fold(String::new(), |all, it| format!("{all}; {it}"));
     agent.board.set_phase(Phase::Initializing, format!("bringing the data to PostgreSQL {version}{note}"));

@@ -10,7 +10,7 @@ use pgherd_core::{
         register::Register,
         removal::{
             Lineage,
-            commits::{Dispensable, Whereabouts, prove_dispensable},
+            commits::{SafeToDelete, Whereabouts, prove_safe_to_delete},
             decide_directory_removal,
             superseded::may_remove_superseded,
         },
@@ -40,11 +40,11 @@ pub enum Proof<'a> {
     /// Its successor takes its place.
     Replaced,
     /// A primary serves, and the data directory has no commit that exists nowhere else.
-    Dispensable(Serving<'a>, Dispensable),
+    SafeToDelete(Serving<'a>, SafeToDelete),
     /// A primary serves. The folder's WAL must turn out to lie on its history.
     Primary(Serving<'a>),
     /// The commits in a copy of divergent WAL are in the object store, or nobody needs them.
-    Saved(Dispensable),
+    Saved(SafeToDelete),
     /// A standby's new copy has replayed up to `lsn` on `history`, if the guard finds that enough.
     CaughtUp { archive: &'a ArchiveOutline, history: &'a TimelineHistory, lsn: Lsn },
 }
@@ -62,7 +62,7 @@ pub struct Serving<'a> {
 }
 
 impl Serving<'_> {
-    fn ask_guard(&self, lineage: &Lineage, commits: Dispensable) -> Result<(), VolumeError> {
+    fn ask_guard(&self, lineage: &Lineage, commits: SafeToDelete) -> Result<(), VolumeError> {
         Ok(decide_directory_removal(self.register, Some(self.primary), self.pod, lineage, commits)?)
     }
 }
@@ -122,7 +122,9 @@ fn is_proven(folder: &Path, proof: Proof<'_>) -> Result<bool, VolumeError> {
     Ok(match kind {
         Kind::Data => matches!(proof, Proof::Incomplete(layout) if layout.pgdata == folder && is_disposable(layout)),
         Kind::Aside | Kind::Discarded | Kind::BeforeRestore | Kind::Superseded => match proof {
-            Proof::Dispensable(serving, commits) => serving.ask_guard(&read_lineage(folder), commits).map(|()| true)?,
+            Proof::SafeToDelete(serving, commits) => {
+                serving.ask_guard(&read_lineage(folder), commits).map(|()| true)?
+            }
             Proof::CaughtUp { archive, history, lsn } => {
                 kind == Kind::Superseded && may_remove_superseded(archive, history, lsn)
             }
@@ -132,7 +134,7 @@ fn is_proven(folder: &Path, proof: Proof<'_>) -> Result<bool, VolumeError> {
             Proof::Incomplete(layout) => is_unlinked(layout)? && !may_hold_commits(folder)?,
             Proof::Primary(serving) if is_unlinked(serving.layout)? => {
                 let lineage = prove_redundant(folder, serving.history)?;
-                serving.ask_guard(&lineage, prove_dispensable(Whereabouts::Served)?).map(|()| true)?
+                serving.ask_guard(&lineage, prove_safe_to_delete(Whereabouts::Served)?).map(|()| true)?
             }
             _ => false,
         },
@@ -231,7 +233,7 @@ mod tests {
         }
 
         fn served(&self) -> Proof<'_> {
-            Proof::Dispensable(self.serving(), prove_dispensable(Whereabouts::Served).unwrap())
+            Proof::SafeToDelete(self.serving(), prove_safe_to_delete(Whereabouts::Served).unwrap())
         }
 
         fn make(&self, path: &str) -> PathBuf {
@@ -266,7 +268,7 @@ mod tests {
             "data/lost+found",
         ];
         for folder in others.map(|path| scene.make(path)).into_iter().chain([in_use]) {
-            let copied = Proof::Saved(prove_dispensable(Whereabouts::CopyOnVolume).unwrap());
+            let copied = Proof::Saved(prove_safe_to_delete(Whereabouts::CopyOnVolume).unwrap());
             for proof in [
                 Proof::Incomplete(&scene.layout),
                 Proof::Unused,

@@ -29,7 +29,7 @@ async fn build_cluster(instances: u32) -> (Cluster, Server, Proxy) {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), instances);
     let minio = Server::start_minio(cluster.root.path()).await;
     let proxy = Proxy::start(&minio.config.endpoint);
-    cluster.stand_in("#!/bin/sh\nexit 1\n");
+    cluster.fake_program("#!/bin/sh\nexit 1\n");
     cluster.config.store = Some(StoreConfig { endpoint: proxy.endpoint.clone(), ..minio.config.clone() });
     cluster.config.initdb.wal_segment_size = Some(1);
     for (name, value) in [("max_wal_size", "1GB"), ("wal_keep_size", "0")] {

@@ -11,7 +11,7 @@ use pgherd_core::{
     agent_api::{DivergentTail, InstanceStatus},
     cluster::{
         register::{Term, VoterSet},
-        removal::commits::Custody,
+        removal::commits::TailStorage,
     },
 };
 use pgherd_test_kit::wait_until;
@@ -93,7 +93,7 @@ async fn the_commits_in_a_truncated_segment_are_saved() {
 async fn a_data_directory_stays_if_its_checkpoint_has_commits_whose_wal_is_destroyed() {
     for keeps_part in [false, true] {
         let (tail, kept) = rejoin_with_damage(&build_pair(), &[ROW, &format!("{ROW}; CHECKPOINT")], keeps_part).await;
-        assert_eq!((kept, tail.custody), (1, Some(Custody::DataDirectory)), "{keeps_part}");
+        assert_eq!((kept, tail.stored_in), (1, Some(TailStorage::DataDirectory)), "{keeps_part}");
     }
 }
 

@@ -48,7 +48,7 @@ async fn a_full_instance_archives_its_wal_and_starts_once_the_store_works_again(
     let mut cluster = Cluster::within(Path::new(&std::env::var(VOLUME).unwrap()), register, 1);
     let elsewhere = tempfile::tempdir_in("/tmp").unwrap();
     let mut minio = Server::start_minio(elsewhere.path()).await;
-    cluster.stand_in(CLIENT);
+    cluster.fake_program(CLIENT);
     cluster.config.store = Some(minio.config.clone());
     let only = bring_up(&cluster, 1).await.remove(0);
     wait_write(&only, "CREATE TABLE public.t (id int)").await;

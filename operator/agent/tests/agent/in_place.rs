@@ -35,7 +35,7 @@ pub(crate) fn prepare(instances: u32) -> Cluster {
     let quorum = VoterSet { voters: Vec::new(), acks: instances - 1 };
     let mut cluster = Cluster::new(MemoryRegister::new(Register { quorum, ..first_register() }), instances);
     let hold = "\nselect(undef, undef, undef, 0.05) while -e \"$0.hold\" && -e 'recovery.signal';\n";
-    cluster.stand_in(&CLIENT.replacen('\n', hold, 1));
+    cluster.fake_program(&CLIENT.replacen('\n', hold, 1));
     cluster.config.initdb.wal_segment_size = Some(1);
     cluster
 }
@@ -160,7 +160,7 @@ async fn a_restore_that_fails_is_rolled_back_with_every_commit_although_its_pod_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restore_that_hangs_gives_way_to_a_new_request_with_or_without_a_rollback() {
+async fn a_restore_that_hangs_yields_to_a_new_request_with_or_without_a_rollback() {
     let (cluster, _minio, mut all) = start(1).await;
     let primary = all.pop().unwrap();
     let (first, second) = (mark(&primary, "a").await, mark(&primary, "b").await);

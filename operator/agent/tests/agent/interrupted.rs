@@ -34,12 +34,12 @@ while ($ARGV[0] eq 'restore-wal' && -e "$0.$ARGV[1]") {
 }
 "#;
 /// A file that no backup has. It is gone if the data directory was made anew.
-const WITNESS: &str = "witness";
+const SENTINEL: &str = "sentinel";
 
 fn prepare(instances: u32) -> Cluster {
     let quorum = VoterSet { voters: Vec::new(), acks: 0 };
     let mut cluster = Cluster::new(MemoryRegister::new(Register { quorum, ..first_register() }), instances);
-    cluster.stand_in(&CLIENT.replacen('\n', HOLD, 1));
+    cluster.fake_program(&CLIENT.replacen('\n', HOLD, 1));
     cluster.config.initdb.wal_segment_size = Some(1);
     cluster
 }
@@ -88,7 +88,7 @@ impl Source {
         self.hold(&copy, Some(id));
         let instance = copy.start("c-0", "uid-0");
         await_held(&copy, &instance).await;
-        fs::write(instance.agent.layout.pgdata.join(WITNESS), "").unwrap();
+        fs::write(instance.agent.layout.pgdata.join(SENTINEL), "").unwrap();
         (copy, instance)
     }
 
@@ -116,7 +116,7 @@ fn start_again(copy: &Cluster) -> Instance {
 /// The number of rows in the finished copy, and whether it has kept its first download.
 async fn finish(instance: Instance) -> (i64, bool) {
     wait_for(&instance, "open", |status| status.phase == Phase::Primary).await;
-    let outcome = (instance.count_rows().await, instance.agent.layout.pgdata.join(WITNESS).exists());
+    let outcome = (instance.count_rows().await, instance.agent.layout.pgdata.join(SENTINEL).exists());
     instance.terminate().await;
     outcome
 }
@@ -227,12 +227,12 @@ async fn a_replica_continues_the_download_of_its_backup_although_a_newer_one_has
     wait_for(&replica, "downloading", |status| status.progress.is_some_and(|it| it.bytes_done > 0)).await;
     replica.terminate().await;
     assert!(pgdata.join(INCOMPLETE_MARKER).exists() && pgdata.join(JOURNAL_NAME).exists());
-    fs::write(pgdata.join(WITNESS), "").unwrap();
+    fs::write(pgdata.join(SENTINEL), "").unwrap();
     back_up(&primary).await;
     cluster.config.store = Some(minio.config.clone());
     let replica = cluster.start("c-1", "uid-1");
     let source = wait_for(&replica, "streaming", streams).await.source.unwrap();
-    assert!(source.reason.starts_with("an interrupted download") && pgdata.join(WITNESS).exists(), "{source:?}");
+    assert!(source.reason.starts_with("an interrupted download") && pgdata.join(SENTINEL).exists(), "{source:?}");
     assert!(!pgdata.join(JOURNAL_NAME).exists());
     replica.terminate().await;
     primary.terminate().await;

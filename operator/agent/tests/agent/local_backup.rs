@@ -55,7 +55,7 @@ async fn stay(instance: &Instance, root: &Path, request: &str) -> impl Sized + u
 async fn a_backup_lasts_as_long_as_its_connection_and_there_is_one_at_a_time() {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let root = cluster.root.path().to_owned();
-    cluster.stand_in(PROCESS);
+    cluster.fake_program(PROCESS);
     cluster.register.edit(|register| register.quorum.acks = 0);
     let instance = bring_up(&cluster, 1).await.pop().unwrap();
     let request = render_request(&instance, |_| ());

@@ -94,7 +94,7 @@ async fn a_replica_whose_wal_is_in_the_archive_catches_up_as_it_is() {
     let text = format!(
         "#!/bin/sh\ncase $1 in archive-wal) exec cp \"$2\" \"{folder}/$3\";; esac\n[ -f \"{folder}/$2\" ] && exec cp \"{folder}/$2\" \"$3\"\nexit 1\n"
     );
-    cluster.stand_in(&text);
+    cluster.fake_program(&text);
     let mut all = bring_up(&cluster, 2).await;
     let (second, first) = (all.pop().unwrap(), all.pop().unwrap());
     let member = second.agent.board.status().member;

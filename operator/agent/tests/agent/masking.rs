@@ -35,7 +35,7 @@ const MASK: &str = "
 fn cluster(minio: &Server, prefix: &str) -> Cluster {
     let register = Register { quorum: VoterSet::default(), ..first_register() };
     let mut cluster = Cluster::new(MemoryRegister::new(register), 2);
-    cluster.stand_in(CLIENT);
+    cluster.fake_program(CLIENT);
     let store = cluster.config.store.insert(minio.config.clone());
     store.prefix = prefix.to_owned();
     cluster.config.parameters.insert("max_prepared_transactions".into(), "2".into());

@@ -33,7 +33,7 @@ fn cluster(minio: &Server, prefix: &str, source: Option<&ClusterLocation>) -> Cl
     // Nobody else is there: a commit waits for nobody.
     let register = Register { quorum: VoterSet::default(), ..first_register() };
     let mut cluster = Cluster::new(MemoryRegister::new(register), 1);
-    cluster.stand_in(CLIENT);
+    cluster.fake_program(CLIENT);
     cluster.config = archiving_to(&cluster.config, minio, prefix);
     if let Some(source) = source {
         let from = BackupLocation { cluster: source.clone(), backup_id: String::new() };

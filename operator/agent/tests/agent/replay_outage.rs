@@ -27,7 +27,7 @@ use crate::{
 fn build_cluster() -> Cluster {
     let register = Register { quorum: VoterSet::default(), ..first_register() };
     let mut cluster = Cluster::new(MemoryRegister::new(register), 1);
-    cluster.stand_in(CLIENT);
+    cluster.fake_program(CLIENT);
     cluster.config.store = None;
     cluster.config.initdb.wal_segment_size = Some(1);
     cluster

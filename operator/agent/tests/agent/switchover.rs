@@ -100,7 +100,7 @@ async fn a_deleted_primary_comes_back_and_follows_as_it_is() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_that_hangs_does_not_hold_a_stop_up() {
     let mut cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
-    cluster.stand_in("#!/bin/sh\n[ \"$1\" = archive-wal ] && exec sleep 600\nexit 1\n");
+    cluster.fake_program("#!/bin/sh\n[ \"$1\" = archive-wal ] && exec sleep 600\nexit 1\n");
     cluster.register.edit(|register| register.quorum.acks = 0);
     let first = bring_up(&cluster, 1).await.pop().unwrap();
     session(&first, "app").await.execute(TABLE).await.unwrap();

@@ -33,7 +33,7 @@ const ROW: &str = "INSERT INTO public.rows VALUES (1)";
 pub(crate) fn build_cluster() -> Cluster {
     let mut cluster =
         Cluster::new(MemoryRegister::new(Register { quorum: VoterSet::default(), ..first_register() }), 1);
-    cluster.stand_in(CLIENT);
+    cluster.fake_program(CLIENT);
     cluster.config.store = None;
     cluster.config.initdb.wal_segment_size = Some(1);
     cluster

@@ -159,13 +159,13 @@ async fn sweep_one(
     let present = store.list_objects(prefix).await?;
     let marker = store.get_at_most(&format!("{prefix}{MARKER_NAME}"), MAX_MARKER_BYTES).await?;
     let marker: Option<Marker> = marker.and_then(|bytes| serde_json::from_slice(&bytes).ok());
-    let fate = decide_sweep(marker.as_ref(), observe_silence(&present, now), scope);
-    if fate == SweepAction::Leave {
+    let outcome = decide_sweep(marker.as_ref(), observe_silence(&present, now), scope);
+    if outcome == SweepAction::Leave {
         return Ok(false);
     }
     let aborted = close_record(store, &record_key).await?;
     // It may have been completed since it was looked for; from here on it cannot be.
-    if store.head(&record_key).await?.is_some() || (fate == SweepAction::RemoveIfUncommitted && aborted == 0) {
+    if store.head(&record_key).await?.is_some() || (outcome == SweepAction::RemoveIfUncommitted && aborted == 0) {
         return Ok(false);
     }
     let archives = marker.map_or_else(|| observe_archives(prefix, &present), |marker| marker.archives);
@@ -274,17 +274,17 @@ mod tests {
     fn an_earlier_attempt_of_the_same_owner_is_dead_and_another_owner_s_only_when_it_is_silent() {
         let me = BackupOwner { id: "a".to_owned(), attempt: 2 };
         let scope = SweepScope { own_id: "now", owner: Some(&me), silent_age: SILENT_AGE };
-        let fate =
+        let outcome =
             |marker: Option<&Marker>, seconds: u64| decide_sweep(marker, Some(Duration::from_secs(seconds)), &scope);
-        assert_eq!(fate(Some(&marker(Some(("a", 1)))), 1), SweepAction::RemoveIfUncommitted);
-        assert_eq!(fate(Some(&marker(Some(("a", 2)))), 1), SweepAction::RemoveIfUncommitted);
-        assert_eq!(fate(Some(&marker(Some(("a", 3)))), 1), SweepAction::Leave, "a later attempt is not ours to end");
-        assert_eq!(fate(Some(&marker(Some(("b", 1)))), 1), SweepAction::Leave);
-        assert_eq!(fate(Some(&marker(None)), 899), SweepAction::Leave);
-        assert_eq!(fate(Some(&marker(None)), 900), SweepAction::Remove);
-        assert_eq!(fate(Some(&Marker { deleting: true, ..marker(None) }), 1), SweepAction::Remove);
-        assert_eq!(fate(None, 901), SweepAction::Leave, "without a marker only great age tells");
-        assert_eq!(fate(None, 24 * 3600), SweepAction::Remove);
+        assert_eq!(outcome(Some(&marker(Some(("a", 1)))), 1), SweepAction::RemoveIfUncommitted);
+        assert_eq!(outcome(Some(&marker(Some(("a", 2)))), 1), SweepAction::RemoveIfUncommitted);
+        assert_eq!(outcome(Some(&marker(Some(("a", 3)))), 1), SweepAction::Leave, "a later attempt is not ours to end");
+        assert_eq!(outcome(Some(&marker(Some(("b", 1)))), 1), SweepAction::Leave);
+        assert_eq!(outcome(Some(&marker(None)), 899), SweepAction::Leave);
+        assert_eq!(outcome(Some(&marker(None)), 900), SweepAction::Remove);
+        assert_eq!(outcome(Some(&Marker { deleting: true, ..marker(None) }), 1), SweepAction::Remove);
+        assert_eq!(outcome(None, 901), SweepAction::Leave, "without a marker only great age tells");
+        assert_eq!(outcome(None, 24 * 3600), SweepAction::Remove);
         assert_eq!(decide_sweep(None, None, &scope), SweepAction::Leave);
     }
 }

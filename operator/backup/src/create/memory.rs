@@ -15,7 +15,7 @@
 //! at most 8 + 20 MiB; [`BackupOptions::fit`] widens them. Memory is touched only when it is used, so a store that keeps up needs few
 //! parts. A slow store becomes TCP backpressure, and the server waits.
 
-use pgherd_core::backup::windows::{Allowance, Beside};
+use pgherd_core::backup::windows::{Beside, TransferBudget};
 use procfs_core::{FromRead, process::Status};
 
 use super::BackupOptions;
@@ -25,11 +25,11 @@ use crate::format::frames::{self, FrameError, FramePool};
 pub(crate) const MIN_PART_BYTES: usize = 5 << 20;
 
 impl BackupOptions {
-    /// Widens the windows as far as the allowance permits. The level, the workers and the size of a part must be set before.
-    pub fn fit(&mut self, allowance: Allowance, beside: Beside) {
-        let allowance = allowance.less(frames::bounded_bytes(self.threads(), self.level));
-        self.concurrency = allowance.upload_parts(beside, self.part_size() as u64);
-        self.held_wal_bytes = allowance.held_wal_bytes(beside, self.parts_bytes());
+    /// Widens the windows as far as the budget permits. The level, the workers and the size of a part must be set before.
+    pub fn fit(&mut self, transfer_budget: TransferBudget, beside: Beside) {
+        let transfer_budget = transfer_budget.less(frames::bounded_bytes(self.threads(), self.level));
+        self.concurrency = transfer_budget.upload_parts(beside, self.part_size() as u64);
+        self.held_wal_bytes = transfer_budget.held_wal_bytes(beside, self.parts_bytes());
     }
 
     fn parts_bytes(&self) -> u64 {

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | keep the WAL, decide between full and incremental, have the source start | `begin`, `parent`, `source` |
 //! | take the id by `inprogress.json`, begin the upload of `backup.json` | `claim`, `marker` |
-//! | send the archives, with the WAL between their files | `scan`, `weave`, `archives`, `upload`, `object` |
+//! | send the archives, with the WAL between their files | `scan`, `interleave`, `archives`, `upload`, `object` |
 //! | **prove that the backup is whole** | `prove` |
 //! | write index and manifest | `record` |
 //! | complete `backup.json`: from here on the backup exists | `claim` |
@@ -17,6 +17,7 @@ mod archives;
 mod begin;
 mod claim;
 mod error;
+mod interleave;
 mod marker;
 mod memory;
 pub(crate) mod object;
@@ -27,7 +28,6 @@ mod run;
 mod scan;
 mod source;
 mod upload;
-mod weave;
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ use pgherd_core::{
         compression::DEFAULT_LEVEL,
         maker::Maker,
         record::{BackupRecord, ClusterLocation},
-        windows::{Allowance, Beside, HELD_WAL_FLOOR_BYTES, PART_BYTES},
+        windows::{Beside, HELD_WAL_FLOOR_BYTES, PART_BYTES, TransferBudget},
     },
     postgres::lsn::Lsn,
 };
@@ -118,7 +118,7 @@ impl BackupOptions {
             workers: 2,
             part_bytes: MIN_PART_BYTES,
             object_parts: OBJECT_PARTS,
-            concurrency: Allowance::default().upload_parts(Beside::Nobody, PART_BYTES),
+            concurrency: TransferBudget::default().upload_parts(Beside::Nobody, PART_BYTES),
             held_wal_bytes: HELD_WAL_FLOOR_BYTES,
             max_rate: None,
             fast_checkpoint: true,

@@ -18,6 +18,7 @@ use super::{
     archives::Archives,
     begin::{BackupIdentity, Begun},
     claim::Claim,
+    interleave::Weaver,
     marker::Marker,
     memory::observe_peak_rss,
     object::ObjectWriter,
@@ -27,7 +28,6 @@ use super::{
     scan::{ScannedBackup, read_backup},
     source::Source,
     upload::{StoredArchive, Uploader},
-    weave::Weaver,
 };
 use crate::{
     catalog::render_checksum,

@@ -10,8 +10,8 @@ use sha2::{Digest, Sha256};
 use super::{
     BackupError,
     archives::{Archives, MAX_MANIFEST_BYTES, ScannedArchive},
+    interleave::Weaver,
     source::{Source, SourceEvent},
-    weave::Weaver,
 };
 use crate::{
     format::{

@@ -38,7 +38,7 @@ async fn branched(fork: u64) -> (FakeStore, ObjectStore) {
     (fake, store)
 }
 
-fn verdict(fork: u64, fate: BranchVerdict) -> LostBranch {
+fn verdict(fork: u64, classification: BranchVerdict) -> LostBranch {
     LostBranch {
         timeline: TimelineId(1),
         from_lsn: Lsn(fork * SEGMENT + 96),
@@ -47,7 +47,7 @@ fn verdict(fork: u64, fate: BranchVerdict) -> LostBranch {
         system_id: None,
         shared_after: None,
         found_at: Timestamp::now(),
-        fate,
+        classification,
     }
 }
 

@@ -75,7 +75,7 @@ pub struct PruneOptions {
 /// What would go.
 #[derive(Clone, Debug)]
 pub struct PrunePlan {
-    /// The fate of each backup, with reasons.
+    /// The decision about each backup, with reasons.
     pub backups: RetentionPlan,
     /// Ids of backups that would go, were they not being read.
     pub held: Vec<String>,

@@ -93,7 +93,7 @@ pub struct RecoveryQuestion {
     pub room: Option<u64>,
     /// A recovery that seems to need more than `room` is not refused. The estimate is generous, and an attempt gives nothing up.
     pub may_lack_room: bool,
-    /// The user's consents. Without one, a chain that is not trusted gives way to its full backup, or is refused.
+    /// The user's consents. Without one, a chain that is not trusted yields to its full backup, or is refused.
     pub accepted_losses: Vec<String>,
     pub now: Timestamp,
     /// Is told how far the search in the WAL has come.

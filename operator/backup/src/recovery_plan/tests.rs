@@ -84,7 +84,7 @@ async fn an_older_backup_stands_in_for_an_incomplete_one_only_where_it_leads_to_
 }
 
 #[tokio::test]
-async fn a_chain_that_is_unsound_or_lacks_the_double_room_gives_way_to_its_full_backup_and_the_wal() {
+async fn a_chain_that_is_unsound_or_lacks_the_double_room_yields_to_its_full_backup_and_the_wal() {
     const GIB: u64 = 1 << 30;
     let place = Place::new().await;
     let sized = |tar_bytes, record| {

@@ -39,7 +39,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use pgherd_core::backup::{
     record::{BackupLocation, BackupRecord},
-    windows::Allowance,
+    windows::TransferBudget,
 };
 use tokio::{sync::watch, task::spawn_blocking};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
@@ -107,7 +107,7 @@ pub struct RestoreSettings {
     /// It keeps what an interrupted restore of the same backup has written into the target, and can itself be continued.
     pub continues: bool,
     /// What the download may spend.
-    pub allowance: Allowance,
+    pub transfer_budget: TransferBudget,
     /// The user's consents. A chain that is not trusted needs one.
     pub accepted_losses: Vec<String>,
 }
@@ -228,8 +228,10 @@ async fn explain_absence<T>(
 }
 
 /// How many ranges fit into the memory that the lists of files leave.
-fn count_ranges(allowance: Allowance, archives: &[ArchivePlan]) -> usize {
-    allowance.less(archives.iter().map(|archive| archive.files.len() as u64 * MEMORY_PER_FILE).sum()).download_ranges()
+fn count_ranges(transfer_budget: TransferBudget, archives: &[ArchivePlan]) -> usize {
+    transfer_budget
+        .less(archives.iter().map(|archive| archive.files.len() as u64 * MEMORY_PER_FILE).sum())
+        .download_ranges()
 }
 
 fn sum_tar_bytes(members: &[BackupRecord]) -> u64 {
@@ -297,7 +299,7 @@ impl Restore<'_> {
             source: ArchiveSource::new(self.store, &prefix, keys.as_ref()),
             target: Some(Arc::clone(&target)),
             journal,
-            requests: count_ranges(self.settings.allowance, &archives),
+            requests: count_ranges(self.settings.transfer_budget, &archives),
             progress: self.progress,
         };
         let files = download.read_archives(archives).await?;

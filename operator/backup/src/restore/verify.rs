@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use pgherd_core::backup::{
     record::{BackupLocation, BackupRecord},
-    windows::Allowance,
+    windows::TransferBudget,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -45,21 +45,21 @@ pub async fn verify_backup(
     progress: watch::Sender<RestoreProgress>,
     cancel: CancellationToken,
 ) -> Result<VerifyOutcome, RestoreError> {
-    verify_backup_with(store, location, Allowance::default(), progress, cancel).await
+    verify_backup_with(store, location, TransferBudget::default(), progress, cancel).await
 }
 
-/// As [`verify_backup`], with as many requests at a time as a restore with this allowance has.
+/// As [`verify_backup`], with as many requests at a time as a restore with this budget has.
 ///
 /// # Errors
 /// The same.
 pub async fn verify_backup_with(
     store: &ObjectStore,
     location: &BackupLocation,
-    allowance: Allowance,
+    transfer_budget: TransferBudget,
     progress: watch::Sender<RestoreProgress>,
     cancel: CancellationToken,
 ) -> Result<VerifyOutcome, RestoreError> {
-    let work = |members| verify(store, location, members, allowance, &progress);
+    let work = |members| verify(store, location, members, transfer_budget, &progress);
     read_locked(store, location, &cancel, work).await
 }
 
@@ -67,7 +67,7 @@ async fn verify(
     store: &ObjectStore,
     location: &BackupLocation,
     members: Vec<BackupRecord>,
-    allowance: Allowance,
+    transfer_budget: TransferBudget,
     progress: &watch::Sender<RestoreProgress>,
 ) -> Result<VerifyOutcome, RestoreError> {
     let began = Instant::now();
@@ -77,7 +77,7 @@ async fn verify(
         let ObservedBackup { plan, prefix, keys, .. } = observe_backup(store, &locate(location, &member.id)).await?;
         let source = ArchiveSource::new(store, &prefix, keys.as_ref());
         bytes += plan.bytes;
-        let requests = count_ranges(allowance, &plan.archives);
+        let requests = count_ranges(transfer_budget, &plan.archives);
         files +=
             Download { source, target: None, journal: None, requests, progress }.read_archives(plan.archives).await?;
     }

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use pgherd_core::{
     backup::{
         record::{AGE_SUFFIX, ClusterLocation},
-        windows::{Allowance, Beside, WalWindow},
+        windows::{Beside, TransferBudget, WalWindow},
     },
     postgres::lsn::Lsn,
 };
@@ -91,7 +91,7 @@ impl Uploader {
     /// One with a room of its own, for a caller that uploads one file at a time.
     #[must_use]
     pub fn alone(store: &ObjectStore, location: &ClusterLocation) -> Self {
-        let window = Allowance::default().wal(Beside::Server);
+        let window = TransferBudget::default().wal(Beside::Server);
         Self { store: store.clone(), location: location.clone(), window, room: UploadRoom::default() }
     }
 

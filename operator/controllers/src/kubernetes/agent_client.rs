@@ -251,9 +251,9 @@ impl AgentClient {
         Ok(status)
     }
 
-    /// `POST /v1/reach`, within 3 s: whether the pooler `witness` can connect to the pooler `pod`.
-    pub async fn reach(&self, witness: &AgentAddress, pod: &str) -> Result<Reach, AgentCallError> {
-        self.call(witness, Method::POST, REACH_PATH, render_body(witness, &pod)?, REACH_TIMEOUT).await
+    /// `POST /v1/reach`, within 3 s: whether the pooler `checker` can connect to the pooler `pod`.
+    pub async fn reach(&self, checker: &AgentAddress, pod: &str) -> Result<Reach, AgentCallError> {
+        self.call(checker, Method::POST, REACH_PATH, render_body(checker, &pod)?, REACH_TIMEOUT).await
     }
 
     /// `POST /v1/changes`: the digest of its status, once that is another than `known` or the heartbeat is due.

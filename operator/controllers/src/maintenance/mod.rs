@@ -6,11 +6,11 @@ mod attempts;
 #[cfg(test)]
 mod attempts_tests;
 mod backups;
-#[cfg(test)]
-mod custody_tests;
 pub mod decide;
 mod dump;
 mod kept_volume;
+#[cfg(test)]
+mod ownership_tests;
 pub mod retention;
 #[cfg(test)]
 mod retention_tests;

@@ -3,12 +3,12 @@
 //! | when | what a reconcile follows |
 //! |---|---|
 //! | a rollout was stopped | the fields that the instances ran with before: [`put_back()`] |
-//! | the spec is invalid | a *stand-in*, which is the last valid spec with the user's present [`requests`]: [`decide_spec`] |
+//! | the spec is invalid | the *last valid spec*, with the user's present [`requests`]: [`decide_spec`] |
 //! | an upgrade or a scale-down has to wait | the image and the instances that the cluster has: [`fit_to_cluster`] |
 //! | an agent is outdated, and the spec names no mode | the mode that the cluster has: [`fit_to_cluster`] |
 //! | the rollback of an upgrade has no [`LossConsent`] | the version and the image that the cluster has: [`fit_to_cluster`] |
 //!
-//! A stand-in keeps failovers working, and is never applied. A withdrawn request always counts, and a restore, an upgrade or a demotion
+//! The last valid spec keeps failovers working, and is never applied. A withdrawn request always counts, and a restore, an upgrade or a demotion
 //! begins only from a valid spec. [`Limits`] says which other actions wait.
 
 mod held;
@@ -50,7 +50,7 @@ pub struct SpecFacts<'a> {
 #[derive(Debug)]
 pub struct SpecInForce {
     pub cluster: ValidatedCluster,
-    /// What is wrong with the user's spec, if `cluster` is a stand-in.
+    /// What is wrong with the user's spec, if `cluster` is the last valid spec.
     pub problems: Option<String>,
 }
 
@@ -68,6 +68,9 @@ pub fn decide_spec(facts: &SpecFacts<'_>) -> Result<SpecInForce, InvalidSpec> {
         Err(invalid) => invalid,
     };
     // Without a last valid spec, the valid part of the present one has to do.
-    let Some(stand_in) = facts.last_valid.or(invalid.watchable.as_deref()).cloned() else { return Err(invalid) };
-    Ok(SpecInForce { cluster: follow_requests(stand_in, &followed, facts.unread), problems: Some(invalid.to_string()) })
+    let Some(last_valid) = facts.last_valid.or(invalid.watchable.as_deref()).cloned() else { return Err(invalid) };
+    Ok(SpecInForce {
+        cluster: follow_requests(last_valid, &followed, facts.unread),
+        problems: Some(invalid.to_string()),
+    })
 }

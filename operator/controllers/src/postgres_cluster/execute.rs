@@ -37,9 +37,9 @@ use tokio::time::timeout;
 
 use super::{
     decide::{Action, Blocked, ChangeKind, Memory, POLL_MS, Plan, RoleChange, changes::PlannedAction},
-    give_way::{Work, give_way_to_failover},
     observe::Observed,
     validate::ValidatedCluster,
+    yielding::{Work, yield_to_failover},
 };
 use crate::{
     context::Context,
@@ -179,8 +179,7 @@ impl Execution<'_> {
         if let Some(view) = self.observed.view() {
             self.record_failover(view.register, view.admitting_primary().is_some(), memory);
         }
-        give_way_to_failover(self.context, &self.cluster.reference, Work::Aside, self.answer(&plan.changes.answers))
-            .await;
+        yield_to_failover(self.context, &self.cluster.reference, Work::Aside, self.answer(&plan.changes.answers)).await;
         match &plan.action {
             Action::Nothing => Ok(()),
             Action::CreateRegister => self.create_register().await,
@@ -200,7 +199,7 @@ impl Execution<'_> {
             Action::Planned(action) => {
                 let (context, cluster) = (self.context, &self.cluster.reference);
                 let step = Box::pin(self.carry_out(action, memory));
-                give_way_to_failover(context, cluster, Work::Objects, step).await.unwrap_or(Ok(()))
+                yield_to_failover(context, cluster, Work::Objects, step).await.unwrap_or(Ok(()))
             }
         }
     }

@@ -10,9 +10,9 @@ use tokio::sync::Mutex;
 
 use super::{
     apply::ApplyMemory,
-    chores::Chores,
     decide::Memory,
     deletion::DeletionMemory,
+    housekeeping::Housekeeping,
     idle::IdleMemory,
     missing::MissingMemory,
     poolers::PoolerWatch,
@@ -30,7 +30,7 @@ pub struct ClusterMemory {
     pub apply: ApplyMemory,
     /// Remembers what is deleted with the cluster.
     pub deletion: DeletionMemory,
-    pub(super) chores: Chores,
+    pub(super) housekeeping: Housekeeping,
     /// Remembers which of the objects that the spec refers to are missing.
     pub missing: MissingMemory,
     pub secrets: SecretsMemory,

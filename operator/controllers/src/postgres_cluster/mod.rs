@@ -1,16 +1,15 @@
-//! The controller of `PostgresCluster`: validate -> observe -> decide -> execute -> build -> apply -> chores -> status.
+//! The controller of `PostgresCluster`: validate -> observe -> decide -> execute -> build -> apply -> housekeeping -> status.
 
-pub mod allowance;
 pub mod apply;
 pub mod build;
-mod chores;
 pub mod decide;
 pub mod deletion;
 pub mod effective;
 pub mod events;
 pub mod execute;
-mod give_way;
+pub mod exemption;
 pub mod guard;
+mod housekeeping;
 pub mod idle;
 pub mod memory;
 mod missing;
@@ -27,6 +26,7 @@ pub mod status;
 pub(crate) mod test_support;
 pub mod tls;
 pub mod validate;
+mod yielding;
 
 use std::{
     collections::BTreeSet,
@@ -60,7 +60,7 @@ use pgherd_protocol::lease::parse_lease;
 use tracing::Instrument;
 
 use self::{
-    chores::expiry::delete_if_expired,
+    housekeeping::expiry::delete_if_expired,
     memory::Memories,
     queue::{ReconcileQueue, is_urgent},
     reconcile::{ReconcileError, reconcile, retry_delay},

@@ -1,7 +1,7 @@
 //! All reads of one reconcile: the register by a quorum GET, the pods, claims and backups from the watches, and what every
 //! agent says. An agent that does not answer is data, not an error. Nothing is decided here.
 
-pub mod allowance;
+pub mod exemption;
 mod mounts;
 pub mod network;
 pub mod outdated;
@@ -45,7 +45,7 @@ pub use self::pod::{ObservedPod, PodProblem, observe_pod};
 use pgherd_protocol::lease::{RegisterError, StoredRegister};
 
 use self::{
-    allowance::{AllowanceFacts, observe_allowance},
+    exemption::{ExemptionFacts, observe_exemption},
     mounts::{find_failed_mounts, note_failed_mounts},
     places::Places,
     pooler::{ObservedPooler, list_pooler_addresses, observe_poolers},
@@ -118,7 +118,7 @@ pub struct Observed {
     pub down_nodes: BTreeSet<String>,
     /// What the labels of its pods' nodes say.
     pub places: Places,
-    pub allowance: AllowanceFacts,
+    pub exemption: ExemptionFacts,
 }
 
 /// The StatefulSet's pod template.
@@ -292,7 +292,7 @@ pub async fn observe(
         draining,
         down_nodes,
         places,
-        allowance: observe_allowance(&context.stores, cluster),
+        exemption: observe_exemption(&context.stores, cluster),
     })
 }
 

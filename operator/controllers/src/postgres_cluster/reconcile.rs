@@ -1,5 +1,5 @@
 //! One reconcile for one cluster, as a row of stages: validate -> secrets -> observe -> decide -> execute -> build -> apply ->
-//! chores -> status. Executing comes before applying: an object that can't be applied must not hold up a failover.
+//! housekeeping -> status. Executing comes before applying: an object that can't be applied must not hold up a failover.
 //!
 //! Waiting is no error: a reconcile ends, and the next one begins a second later and decides anew.
 //! A settled cluster is [idle](super::idle) instead.
@@ -18,7 +18,6 @@ use super::{
     deletion::keep_claims,
     effective::{Limits, SpecFacts, SpecInForce, decide_spec, put_back},
     execute::ExecuteError,
-    give_way::{Work, give_way_to_failover},
     idle::Idle,
     memory::{ClusterMemory, Memories},
     observe::ObserveError,
@@ -27,6 +26,7 @@ use super::{
     secrets::{SecretsError, Secured, apply_secrets},
     status::{StatusError, build_stalled_status, build_waiting_status},
     validate::Problem,
+    yielding::{Work, yield_to_failover},
 };
 use crate::{clock::Now, context::Context, telemetry::clusters::ClusterNeeds};
 
@@ -108,7 +108,7 @@ async fn run_reconcile(
     let now = context.clock.now();
     let cluster = &*memory.status.catch_up(cluster, now);
     let claims = Box::pin(keep_claims(context, cluster, &mut memory.deletion, now));
-    let deletion = give_way_to_failover(context, &cluster.object_ref(&()), Work::Aside, claims).await;
+    let deletion = yield_to_failover(context, &cluster.object_ref(&()), Work::Aside, claims).await;
     // If that was cancelled, the published policy still holds.
     let deletion =
         deletion.or_else(|| Some(cluster.status.as_ref()?.effective.as_ref()?.deletion_policy)).unwrap_or_default();

@@ -19,10 +19,10 @@ pub use self::certificates::CertificatesReport;
 use super::{
     build::secrets::{AppRole, build_app_secret},
     deletion::is_of_cluster,
-    give_way::{Work, give_way_to_failover},
     problem::ApplyProblem,
     tls::{SecretData, TlsError},
     validate::ValidatedCluster,
+    yielding::{Work, yield_to_failover},
 };
 use crate::{
     clock::Now,
@@ -141,7 +141,7 @@ pub async fn apply_secrets(
     }
     let ensure = Box::pin(ensure_secrets(context, cluster, now.wall));
     let ensured = match &memory.known {
-        Some(known) => match give_way_to_failover(context, &cluster.reference, Work::Aside, ensure).await {
+        Some(known) => match yield_to_failover(context, &cluster.reference, Work::Aside, ensure).await {
             Some(ensured) => ensured,
             None => return Ok(known.clone()),
         },

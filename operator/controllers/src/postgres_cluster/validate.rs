@@ -188,7 +188,7 @@ pub fn validate_cluster(
         rolled: find_rolled_fields(cluster),
         image_kept: image::explain_kept_image(cluster, images),
         is_put_back: false,
-        is_stand_in: false,
+        is_last_valid_spec: false,
         instances_kept: None,
         migration: spec.migration.as_ref().map(|migration| migration.writes.unwrap_or_default()),
         suspended: spec.suspend.unwrap_or(false),

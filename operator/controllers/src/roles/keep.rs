@@ -7,8 +7,8 @@ use pgherd_crds::{PostgresCluster, PostgresRole, names::keys, v1alpha1::conditio
 use sha2::{Digest, Sha256};
 
 use super::{
+    author::find_author,
     passwords::{Password, PasswordError, Secrets},
-    witness::find_witness,
 };
 use crate::{
     condition::Status,
@@ -107,8 +107,8 @@ pub async fn keep_roles(
         return waits("the cluster has no primary at the moment");
     };
     if request.is_whole_spec || matches!(asker, Asker::Role(_)) {
-        let Some(witness) = find_witness(cluster, uid) else { return waits("the cluster is being restored") };
-        request.witness = Some(witness);
+        let Some(author) = find_author(cluster, uid) else { return waits("the cluster is being restored") };
+        request.author = Some(author);
     }
     let primary = (primary, find_served_term(cluster));
     let mut problems = add_roles(&secrets, &declared, &mut request).await?;

@@ -1,6 +1,7 @@
 //! Roles, databases and connection Secrets: those of `spec.roles` and those of PostgresRoles. Apart from the clusters' own controller, so that an
 //! extension that takes its time holds up no failover.
 
+mod author;
 pub mod keep;
 mod of_cluster;
 mod owners;
@@ -9,7 +10,6 @@ mod postgres_role;
 pub(crate) mod refusal;
 mod state;
 mod tenants;
-mod witness;
 
 use std::{sync::Arc, time::Duration};
 

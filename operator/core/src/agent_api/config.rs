@@ -8,7 +8,7 @@ use super::{InitdbOptions, MonitoringConfig, ResumeConfig, SourceServerConfig, S
 use crate::{
     backup::{
         record::{BackupLocation, StoreConfig},
-        windows::Allowance,
+        windows::TransferBudget,
     },
     postgres::{demotion_token::DemotionToken, hba::Admitted, lsn::Lsn},
 };
@@ -269,7 +269,7 @@ pub struct InstanceConfig {
     /// Set until a standby cluster has been promoted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbyConfig>,
-    /// The cluster on these volumes was demoted with this token, and is to serve again. The agents answer with a [`super::TokenFate`].
+    /// The cluster on these volumes was demoted with this token, and is to serve again. The agents answer with a [`super::TokenState`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_token: Option<DemotionToken>,
     /// How an empty one is made.
@@ -320,8 +320,8 @@ impl InstanceConfig {
     /// What the agent may spend on the object store in a container with `memory_limit`. An instance without a limit keeps to the memory
     /// that it asks for, as PostgreSQL's settings do.
     #[must_use]
-    pub fn allowance(&self, memory_limit: Option<u64>) -> Allowance {
-        Allowance { memory: memory_limit.into_iter().chain(self.size.memory).min(), parallelism: self.parallelism }
+    pub fn transfer_budget(&self, memory_limit: Option<u64>) -> TransferBudget {
+        TransferBudget { memory: memory_limit.into_iter().chain(self.size.memory).min(), parallelism: self.parallelism }
     }
 
     /// A cluster of which nothing else is said.

@@ -69,7 +69,7 @@ pub use slots::SlotState;
 pub use slowness::{SlowPart, Slowness};
 pub use standby::{
     FollowerStage, FollowerStatus, PromotionTarget, Reached, Readiness, SourceServerConfig, StandbyConfig,
-    StreamReport, TokenFate, Trouble, TroubleKind, Verdict,
+    StreamReport, TokenState, Trouble, TroubleKind, Verdict,
 };
 pub use status::{
     AppliedQuorum, CopyProgress, DivergentTail, InstanceStatus, Phase, PlainRefusals, Receiver, SourceReport, Standby,

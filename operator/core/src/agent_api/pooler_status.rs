@@ -84,8 +84,8 @@ impl ParameterRecord {
             let earlier = [self].into_iter().chain(reports.iter().copied()).find_map(|it| it.accepted.get(name));
             let accepted = if is_accepted { Some(value) } else { earlier };
             next.accepted.extend(accepted.map(|accepted| (name.clone(), accepted.clone())));
-            let mut witnesses = reports.iter().copied().chain((!is_accepted).then_some(self));
-            let refused = witnesses.find_map(|it| it.refused.get(name).filter(|refused| refused.value == *value));
+            let mut reporters = reports.iter().copied().chain((!is_accepted).then_some(self));
+            let refused = reporters.find_map(|it| it.refused.get(name).filter(|refused| refused.value == *value));
             next.refused.extend(refused.map(|refused| (name.clone(), refused.clone())));
         }
         next

@@ -191,7 +191,7 @@ pub enum Verdict {
 /// What the archive of a demoted cluster says about its token.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum TokenFate {
+pub enum TokenState {
     /// The standby with this namespace and name was promoted with it.
     UsedBy(String),
     /// No standby has noted a use, and none can from now on. A standby that may only read the archive could still have used it.

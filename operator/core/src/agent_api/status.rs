@@ -15,7 +15,7 @@ use super::{
     health::Health,
     resume::ResumeStatus,
     slowness::Slowness,
-    standby::{FollowerStatus, TokenFate},
+    standby::{FollowerStatus, TokenState},
     upgrade::UpgradeReport,
     work::Work,
 };
@@ -366,8 +366,8 @@ pub struct InstanceStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume: Option<ResumeStatus>,
     /// The answer to [`super::InstanceConfig::former_token`], once the agent has asked the archive.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub token_fate: Option<TokenFate>,
+    #[serde(rename = "tokenFate", default, skip_serializing_if = "Option::is_none")]
+    pub token_state: Option<TokenState>,
     /// It refuses clients because of [`super::InstanceConfig::awaits_masking`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_masking: bool,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::backup::{
     maker::Maker,
     record::{ClusterLocation, StoreConfig},
-    windows::Allowance,
+    windows::TransferBudget,
 };
 
 /// Path of the agent's API; its answer is a row of lines, each a JSON value, for as long as the backup takes.
@@ -53,8 +53,8 @@ pub struct LocalBackupTask {
     /// A local superuser.
     pub user: String,
     /// What the instance may spend on the object store.
-    #[serde(default)]
-    pub allowance: Allowance,
+    #[serde(rename = "allowance", default)]
+    pub transfer_budget: TransferBudget,
 }
 
 /// Whether a backup that is asked for goes where the instance has its own archive: its credentials and its keys are for nothing else.

@@ -34,7 +34,8 @@ pub struct LostBranch {
     /// When it was found, in whole seconds.
     pub found_at: Timestamp,
     /// Whether it is reported.
-    pub fate: BranchVerdict,
+    #[serde(rename = "fate")]
+    pub classification: BranchVerdict,
 }
 
 /// What is known about the commits of a branch.
@@ -64,9 +65,9 @@ pub enum Commits {
 }
 
 impl Commits {
-    /// The fate of a branch that neither a restore nor an election accounts for.
+    /// The classification of a branch that neither a restore nor an election accounts for.
     #[must_use]
-    pub fn fate(self) -> BranchVerdict {
+    pub fn classification(self) -> BranchVerdict {
         match self {
             Self::Until(_) | Self::Unknown => BranchVerdict::Lost,
             Self::ProvenAbsent => BranchVerdict::Harmless,
@@ -99,14 +100,14 @@ impl LostBranch {
     /// It is reported and kept at this time.
     #[must_use]
     pub fn is_kept(&self, now: Timestamp) -> bool {
-        self.fate == BranchVerdict::Lost && now < self.kept_until()
+        self.classification == BranchVerdict::Lost && now < self.kept_until()
     }
 }
 
 /// What the register says of the commits that `timeline` has after `fork`, where it leaves the present history. [`BranchVerdict::Lost`] means that
 /// the register has no proof.
 #[must_use]
-pub fn decide_fate(register: &Register, timeline: TimelineId, fork: Lsn) -> BranchVerdict {
+pub fn classify_branch(register: &Register, timeline: TimelineId, fork: Lsn) -> BranchVerdict {
     let is_discarded = register.completed_restore().is_some_and(|restore| timeline <= restore.left_timeline);
     // The operator notes a restore as complete only after its data has begun to serve.
     if is_discarded || is_restoring(register) {
@@ -118,14 +119,14 @@ pub fn decide_fate(register: &Register, timeline: TimelineId, fork: Lsn) -> Bran
 /// What the notes in the store say of the commits that `timeline` has from `fork` to `end`. They outlast the register. Only a user's
 /// decision counts here, because a search in the archive says nothing about the WAL on a volume.
 #[must_use]
-pub fn decide_noted_fate(notes: &[LostBranch], timeline: TimelineId, fork: Lsn, end: Lsn) -> BranchVerdict {
-    let applies = |note: &&LostBranch| match note.fate {
+pub fn classify_noted_branch(notes: &[LostBranch], timeline: TimelineId, fork: Lsn, end: Lsn) -> BranchVerdict {
+    let applies = |note: &&LostBranch| match note.classification {
         // A restore discards all that follows its target, also on the timelines before the last one.
         BranchVerdict::Requested => note.from_lsn == fork && timeline <= note.timeline,
         BranchVerdict::Dismissed => note.shared_after.is_none() && note.covers(timeline, fork, end),
         BranchVerdict::Lost | BranchVerdict::Harmless => false,
     };
-    notes.iter().find(applies).map_or(BranchVerdict::Lost, |note| note.fate)
+    notes.iter().find(applies).map_or(BranchVerdict::Lost, |note| note.classification)
 }
 
 /// A user dismisses a report by naming the time at which its newest branch was found. That covers all earlier branches, and never a
@@ -148,7 +149,7 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn branch(fate: BranchVerdict) -> LostBranch {
+    fn branch(classification: BranchVerdict) -> LostBranch {
         LostBranch {
             timeline: TimelineId(2),
             from_lsn: Lsn(100),
@@ -157,7 +158,7 @@ mod tests {
             system_id: None,
             shared_after: None,
             found_at: at("2026-12-01T10:00:00Z"),
-            fate,
+            classification,
         }
     }
 
@@ -172,8 +173,8 @@ mod tests {
             (BranchVerdict::Dismissed, 2, 100, 201, BranchVerdict::Lost),
             (BranchVerdict::Harmless, 2, 100, 200, BranchVerdict::Lost),
         ] {
-            let fate = decide_noted_fate(&[branch(noted)], TimelineId(timeline), Lsn(fork), Lsn(end));
-            assert_eq!(fate, expected, "{noted:?} {timeline} {fork} {end}");
+            let classification = classify_noted_branch(&[branch(noted)], TimelineId(timeline), Lsn(fork), Lsn(end));
+            assert_eq!(classification, expected, "{noted:?} {timeline} {fork} {end}");
         }
     }
 
@@ -182,7 +183,7 @@ mod tests {
         let restore = CompletedRestore { id: "r".into(), term: Term(3), left_timeline: TimelineId(2) };
         let register = Register { earlier_restore: Some(restore), ..Register::default() };
         assert_eq!(
-            [2, 3].map(|timeline| decide_fate(&register, TimelineId(timeline), Lsn(1))),
+            [2, 3].map(|timeline| classify_branch(&register, TimelineId(timeline), Lsn(1))),
             [BranchVerdict::Requested, BranchVerdict::Lost]
         );
     }

@@ -82,13 +82,13 @@ pub struct Evidence {
     pub cluster_created_at: Timestamp,
     /// What the labels of the Backup objects say. They count first, so that a user can hand a backup to another schedule.
     pub labelled: Makers,
-    /// [`Custody::note`] of the last run of any schedule.
+    /// [`Ownership::note`] of the last run of any schedule.
     pub noted: Makers,
 }
 
 /// Which backups fall under one schedule's retention.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Custody {
+pub struct Ownership {
     /// The ids of the backups that it may delete when they expire.
     pub deletable: BTreeSet<String>,
     /// Those of them that the schedule did not make. They don't count for `keep_last`.
@@ -103,35 +103,35 @@ pub struct Custody {
 
 /// Sorts the backups of a store, which are given oldest first.
 #[must_use]
-pub fn decide_custody(backups: &[StoredBackup], evidence: &Evidence) -> Custody {
+pub fn decide_ownership(backups: &[StoredBackup], evidence: &Evidence) -> Ownership {
     let Evidence { labelled, noted, .. } = evidence;
     // A later backup may have completed after the Backup objects were read.
     let last_labelled = backups.iter().rposition(|backup| labelled.contains_key(&backup.id));
-    let mut custody = Custody::default();
+    let mut ownership = Ownership::default();
     for (position, backup) in backups.iter().enumerate() {
         let id = &backup.id;
         let maker = labelled.get(id).or_else(|| noted.get(id)).unwrap_or(&backup.made_by);
         if *maker != backup.made_by {
-            custody.note.insert(id.clone(), maker.clone());
+            ownership.note.insert(id.clone(), maker.clone());
         }
         match maker {
             Maker::Schedule { name } | Maker::Automatic { name } if *name == evidence.schedule => {
-                custody.deletable.insert(id.clone());
+                ownership.deletable.insert(id.clone());
             }
-            Maker::Schedule { name } => *custody.of_other_schedules.entry(name.clone()).or_default() += 1,
+            Maker::Schedule { name } => *ownership.of_other_schedules.entry(name.clone()).or_default() += 1,
             Maker::User if labelled.contains_key(id) || Some(position) > last_labelled => {}
-            Maker::User if !is_given_up(backup, evidence) => custody.in_doubt += 1,
+            Maker::User if !is_given_up(backup, evidence) => ownership.in_doubt += 1,
             Maker::User | Maker::Operator | Maker::Automatic { .. }
                 if evidence.is_heir || (evidence.is_automatic && *maker == Maker::Operator) =>
             {
-                custody.deletable.insert(id.clone());
-                custody.extra.insert(id.clone());
+                ownership.deletable.insert(id.clone());
+                ownership.extra.insert(id.clone());
             }
             Maker::User | Maker::Operator | Maker::Automatic { .. } => {}
-            Maker::Unknown => custody.in_doubt += 1,
+            Maker::Unknown => ownership.in_doubt += 1,
         }
     }
-    custody
+    ownership
 }
 
 /// Users give up a backup of their own by deleting its Backup object. If the PostgresCluster is newer than the backup, the object may

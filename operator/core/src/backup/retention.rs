@@ -52,7 +52,7 @@ pub struct BackupFact {
     pub doomed: bool,
 }
 
-/// One backup's fate.
+/// The decision about one backup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetentionVerdict {
     /// The backup's id.

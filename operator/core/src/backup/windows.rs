@@ -55,7 +55,7 @@ pub enum Beside {
 /// What a process may spend on the object store. The default knows of no memory, and so gives every window its floor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Allowance {
+pub struct TransferBudget {
     /// The container's memory in bytes, if it is known.
     pub memory: Option<u64>,
     /// `spec.backup.parallelism`. It takes the place of the usual number of requests, and memory bounds it in the same way.
@@ -79,7 +79,7 @@ impl WalWindow {
     }
 }
 
-impl Allowance {
+impl TransferBudget {
     /// What is left if the work needs `bytes` for something else, such as the list of a backup's files.
     #[must_use]
     pub fn less(self, bytes: u64) -> Self {
@@ -144,12 +144,12 @@ mod tests {
 
     /// Parts in a Job, ranges, segments during a replay, and segments beside a server.
     fn windows(mebibytes: Option<u64>, parallelism: Option<u32>) -> [usize; 4] {
-        let allowance = Allowance { memory: mebibytes.map(|mebibytes| mebibytes * MIB), parallelism };
+        let transfer_budget = TransferBudget { memory: mebibytes.map(|mebibytes| mebibytes * MIB), parallelism };
         [
-            allowance.upload_parts(Beside::Nobody, PART_BYTES),
-            allowance.download_ranges(),
-            allowance.wal(Beside::Replay).count(SEGMENT),
-            allowance.wal(Beside::Server).count(SEGMENT),
+            transfer_budget.upload_parts(Beside::Nobody, PART_BYTES),
+            transfer_budget.download_ranges(),
+            transfer_budget.wal(Beside::Replay).count(SEGMENT),
+            transfer_budget.wal(Beside::Server).count(SEGMENT),
         ]
     }
 
@@ -172,13 +172,13 @@ mod tests {
 
     #[test]
     fn the_wal_of_a_backup_waits_in_what_its_parts_leave() {
-        let held = |memory| Allowance { memory, parallelism: None }.held_wal_bytes(Beside::Nobody, 245 * MIB);
+        let held = |memory| TransferBudget { memory, parallelism: None }.held_wal_bytes(Beside::Nobody, 245 * MIB);
         assert_eq!([None, Some(1 << 30)].map(held), [MIB, 203 * MIB]);
     }
 
     #[test]
     fn a_wal_file_that_is_larger_than_the_window_goes_alone() {
-        assert_eq!(Allowance::default().wal(Beside::Server).count(1 << 30), 1);
+        assert_eq!(TransferBudget::default().wal(Beside::Server).count(1 << 30), 1);
     }
 
     proptest! {

@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pod_is_dispensable_only_beside_another_primary_with_enough_other_voters() {
+    fn a_pod_is_safe_to_delete_only_beside_another_primary_with_enough_other_voters() {
         let holder = Holder {
             pod: "c-0".to_owned(),
             pod_uid: "u0".to_owned(),

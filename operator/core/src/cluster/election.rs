@@ -16,6 +16,7 @@ use crate::{
         absence::Absence,
         catch_up::has_every_commit,
         divergence::sort,
+        evidence::{ElectionEvidence, explain_old_data, find_reach_of_commits, find_replica_absence},
         former_primary::explain_lone_commits,
         gate::Shortfall,
         mode::Mode,
@@ -23,7 +24,6 @@ use crate::{
         quorum::{Unproven, find_unproven},
         register::{CandidateVerdict, CompletedRestore, MemberId, Position, Register, Voter},
         wal_rate::estimate_loss,
-        witnesses::{Witnesses, explain_old_data, find_reach_of_commits, find_replica_absence},
     },
     postgres::{
         lsn::Lsn,
@@ -58,7 +58,7 @@ pub enum ElectionBlocker {
     FormerPrimaryAwaited,
     /// Those that answer hold the data from before a restore in place.
     RestoreWouldBeUndone,
-    /// The best of those that answer lacks WAL that a witness knows, and more of it than an asynchronous failover may lose.
+    /// The best of those that answer lacks WAL for which there is evidence, and more of it than an asynchronous failover may lose.
     OldData,
 }
 
@@ -110,7 +110,7 @@ pub fn elect(register: &Register, reports: &[SealReport], rules: ElectionRules) 
         _ => ballot.with_quorum(),
     };
     let best = best.map(|best| ballot.replace_if_stale(best));
-    let (blocker, why) = match best.map(|best| (best, ballot.witnesses.find_shortfall(best))) {
+    let (blocker, why) = match best.map(|best| (best, ballot.evidence.find_shortfall(best))) {
         Ok((winner, None)) => {
             let (candidates, possible_loss_bytes) =
                 (ballot.verdicts(Some(winner)), ballot.estimate_loss(winner, rules.last));
@@ -141,7 +141,7 @@ struct Ballot<'a> {
     discarded: Vec<(&'a SealReport, CompletedRestore)>,
     /// Sealed members that can't stand because their data is old, furthest first.
     excluded: Vec<(&'a SealReport, Shortfall)>,
-    witnesses: Witnesses<'a>,
+    evidence: ElectionEvidence<'a>,
     is_holder_excused: bool,
     /// See [`Mode::needs_all_of_holder`].
     needs_all_of_holder: bool,
@@ -168,8 +168,9 @@ impl<'a> Ballot<'a> {
                 None => sealed.push(report),
             }
         }
-        let witnesses = Witnesses { register, mark: register.known_mark(rules.last.mark), reports: sealed.clone() };
-        let excluded = sealed.iter().filter_map(|report| Some((*report, witnesses.find_exclusion(report)?))).collect();
+        let evidence =
+            ElectionEvidence { register, mark: register.known_mark(rules.last.mark), reports: sealed.clone() };
+        let excluded = sealed.iter().filter_map(|report| Some((*report, evidence.find_exclusion(report)?))).collect();
         let (doubtful, is_holder_excused) = (Vec::new(), rules.is_holder_excused);
         let needs_all_of_holder = rules.mode.needs_all_of_holder(register);
         Self {
@@ -179,7 +180,7 @@ impl<'a> Ballot<'a> {
             doubtful,
             discarded,
             excluded,
-            witnesses,
+            evidence,
             is_holder_excused,
             needs_all_of_holder,
         }
@@ -231,7 +232,7 @@ impl<'a> Ballot<'a> {
         }
         let best = self.furthest(&standing).ok_or_else(|| "no member has answered".to_owned())?;
         // The holder's volume has gone back in time, and no replica has more. The gate decides whether it has got everything back.
-        if self.witnesses.replaces_holder(best) {
+        if self.evidence.replaces_holder(best) {
             return Ok(best);
         }
         Err(explain_lone_commits(self.register.holder.as_ref().map_or("", |holder| &holder.pod), &best.pod))
@@ -240,8 +241,8 @@ impl<'a> Ballot<'a> {
     /// The member provably has every commit that the holder has acknowledged. An estimate proves nothing.
     fn is_complete(&self, report: &SealReport) -> bool {
         has_every_commit(self.register, report)
-            || self.witnesses.has_final_commit(report)
-            || self.witnesses.has_all_of_unused_term(report)
+            || self.evidence.has_final_commit(report)
+            || self.evidence.has_all_of_unused_term(report)
             || self.find_whole_holder().is_some_and(|holder| covers(report, holder))
     }
 
@@ -261,7 +262,7 @@ impl<'a> Ballot<'a> {
 
     /// A holder that has failed to become primary is passed over, but never in favour of a stale replica.
     fn replace_if_stale(&self, best: &'a SealReport) -> &'a SealReport {
-        let is_stale = find_replica_absence(self.register, self.witnesses.mark, best).is_some_and(Absence::is_stale);
+        let is_stale = find_replica_absence(self.register, self.evidence.mark, best).is_some_and(Absence::is_stale);
         let holder = self.sealed.iter().copied().find(|report| self.is_holder(report) && self.stands(report));
         holder.filter(|_| is_stale).unwrap_or(best)
     }
@@ -275,7 +276,7 @@ impl<'a> Ballot<'a> {
             has_followed
                 && !self.stands(report)
                 && matches!(compare(report, proven), Relation::Ahead { .. })
-                && self.witnesses.find_shortfall(report).is_none()
+                && self.evidence.find_shortfall(report).is_none()
         };
         self.sealed.iter().copied().find(has_overtaken).unwrap_or(proven)
     }
@@ -309,7 +310,7 @@ impl<'a> Ballot<'a> {
 
     /// The holder, if its answer proves that nothing is missing.
     fn find_whole_holder(&self) -> Option<&'a SealReport> {
-        self.sealed.iter().copied().find(|report| self.is_holder(report) && self.witnesses.is_holder_whole(report))
+        self.sealed.iter().copied().find(|report| self.is_holder(report) && self.evidence.is_holder_whole(report))
     }
 
     fn find_exclusion(&self, report: &SealReport) -> Option<&Shortfall> {
@@ -324,13 +325,13 @@ impl<'a> Ballot<'a> {
         }
     }
 
-    /// How many bytes of WAL the winner may lack. That is 0 only with proof, and None if a witness could not be asked.
+    /// How many bytes of WAL the winner may lack. That is 0 only with proof, and None if some evidence could not be collected.
     fn estimate_loss(&self, winner: &SealReport, last: Position) -> Option<u64> {
         let register = self.register;
         let has_everything = register.every_commit_waits()
             || (self.needs_all_of_holder && self.is_complete(winner))
             || has_every_commit(register, winner)
-            || self.witnesses.has_final_commit(winner)
+            || self.evidence.has_final_commit(winner)
             || self.has_all_of_holder(winner, last);
         let loss = if has_everything {
             0

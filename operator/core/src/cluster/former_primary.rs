@@ -11,10 +11,10 @@ use super::{
     absence::{Absence, has_known_commits},
     catch_up::has_every_commit,
     election::{ElectionBlocker, ElectionRules},
+    evidence::{explain_force, find_reach_of_commits, find_replica_absence, lacks_only_idle_wal},
     mark::Mark,
     register::{Register, Term},
     view::ClusterView,
-    witnesses::{explain_force, find_reach_of_commits, find_replica_absence, lacks_only_idle_wal},
 };
 use crate::{
     agent_api::{InstanceStatus, Phase, SealReport, SlowPart},

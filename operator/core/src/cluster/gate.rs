@@ -1,4 +1,4 @@
-//! The gate before every first write (I20). It compares what a data directory holds with what the witnesses know: the Lease, the
+//! The gate before every first write (I20). It compares what a data directory holds with the evidence from the Lease, the
 //! archive and the other volumes. A member's id, its term and the number of its timeline prove nothing here. Pure.
 //!
 //! Without a [`Pass`], an agent can neither lead a term nor promote its server, and only [`decide_gate`] makes one. An election compares its winner
@@ -16,7 +16,7 @@ use crate::{
     postgres::content::{Content, WalPoint},
 };
 
-/// What one witness knows.
+/// One piece of evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Evidence {
     /// A primary has written this position into the Lease.
@@ -46,15 +46,15 @@ impl Pass {
 pub struct Shortfall {
     /// Where its WAL ends.
     pub end: WalPoint,
-    /// The witness that knows the most of what it lacks.
+    /// The evidence that shows the most of what it lacks.
     pub evidence: Evidence,
 }
 
 /// Decides whether a data directory with this content may take writes in `term`. `mark` is what the Lease knows, and `others` is what
-/// the other witnesses have said.
+/// the other evidence shows.
 ///
 /// # Errors
-/// [`Shortfall`] if a witness knows WAL that it lacks.
+/// [`Shortfall`] if there is evidence of WAL that it lacks.
 pub fn decide_gate(
     term: Term,
     mark: Mark,
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_refusal_names_the_witness_that_knows_the_most() {
+    fn the_refusal_names_the_evidence_that_reaches_furthest() {
         let decide = |lsn| decide_gate(Term(5), mark(), &first(lsn), [Evidence::Archive(first(0x300))]);
         assert!(decide(0x300).is_ok());
         assert_eq!(

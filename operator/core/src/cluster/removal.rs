@@ -11,7 +11,7 @@ pub mod expiry;
 pub mod superseded;
 pub mod volumes;
 
-use self::commits::Dispensable;
+use self::commits::SafeToDelete;
 use super::register::Register;
 
 /// Why the data stays.
@@ -104,7 +104,7 @@ pub fn decide_directory_removal(
     serving: Option<&str>,
     pod: &str,
     lineage: &Lineage,
-    _commits: Dispensable,
+    _commits: SafeToDelete,
 ) -> Result<(), RemovalError> {
     decide_removal(register, serving, pod)?;
     if lineage.belongs_to(register) { Ok(()) } else { Err(RemovalError::OtherDatabase) }
@@ -140,7 +140,7 @@ mod tests {
         let decide = |system_id: Option<&str>, upgraded_from: Option<&str>| {
             let lineage =
                 Lineage { system_id: system_id.map(Into::into), upgraded_from: upgraded_from.map(Into::into) };
-            let commits = commits::prove_dispensable(commits::Whereabouts::Served).unwrap();
+            let commits = commits::prove_safe_to_delete(commits::Whereabouts::Served).unwrap();
             decide_directory_removal(&register, Some("c-0"), "c-1", &lineage, commits)
         };
         assert_eq!(decide(Some("7"), None), Ok(()));

@@ -113,7 +113,7 @@ pub enum Saving {
     Works,
     /// `spec.postgresql.activityHistory` is `Disabled`.
     Disabled,
-    /// The history has given way, because the volume is nearly full.
+    /// The history has yielded, because the volume is nearly full.
     NoRoom,
     /// The files can't be written or read, for this reason.
     Failing(String),

@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn fixed_settings_stand_after_the_users_and_defaults_give_way() {
+    fn fixed_settings_stand_after_the_users_and_defaults_yield() {
         let given = parameters(&[("max_slot_wal_keep_size", "1GB"), ("work_mem", "16MB"), ("fsync", "off")]);
         let text = render_conf(&ConfInput { parameters: given, ..ConfInput::default() });
         assert!(text.contains("work_mem = '16MB'\n"));
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn what_fits_the_instance_gives_way_to_what_the_data_had_and_the_user_says() {
+    fn what_fits_the_instance_yields_to_what_the_data_had_and_the_user_says() {
         let fitted = parameters(&[("shared_buffers", "1GB"), ("work_mem", "9MB"), ("random_page_cost", "1.1")]);
         let (inherited, given) = (parameters(&[("work_mem", "17MB")]), parameters(&[("Shared_Buffers", "2GB")]));
         let text = render_conf(&ConfInput { fitted, inherited, parameters: given, ..ConfInput::default() });

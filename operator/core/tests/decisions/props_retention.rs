@@ -1,4 +1,4 @@
-//! Retention: every backup has one fate, the newest good one always stays, keeping is stable, more never shortens the
+//! Retention: every backup gets one decision, the newest good one always stays, keeping is stable, more never shortens the
 //! window.
 
 use std::collections::BTreeSet;
@@ -116,7 +116,7 @@ fn goes(backup: &BackupFact, backups: &[BackupFact]) -> bool {
 
 proptest! {
     #[test]
-    fn every_backup_has_one_fate_with_a_reason(backups in backups(), policy in policy()) {
+    fn every_backup_has_one_decision_with_a_reason(backups in backups(), policy in policy()) {
         let plan = plan_retention(&backups, &policy, now());
         let all: Vec<&str> = plan.keep.iter().chain(&plan.delete).map(|verdict| verdict.id.as_str()).collect();
         prop_assert_eq!(all.len(), backups.len());

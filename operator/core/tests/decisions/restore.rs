@@ -191,7 +191,7 @@ fn an_id_from_before_the_register_is_ignored() {
 }
 
 #[test]
-fn a_restore_without_a_rollback_gives_way_to_another() {
+fn a_restore_without_a_rollback_yields_to_another() {
     let mut scene = Scene::committed();
     (scene.request, scene.answer) = (Some(request("two")), None);
     assert_eq!(scene.decide(), InPlaceStep::Await { phase: InPlacePhase::Running, ask: Some("c-0".into()) });

@@ -2,7 +2,7 @@
 
 use pgherd_core::postgres::{dump_contents::DumpError, quote::quote_identifier};
 
-use super::{load::Load, roles::stand_in_for_missing, sessions::Session, tables::DatabaseInventory};
+use super::{load::Load, roles::create_placeholders, sessions::Session, tables::DatabaseInventory};
 use crate::{
     LoadError,
     schema::{Encoding, Object, Stage, tokens::replace_tokens},
@@ -24,7 +24,7 @@ pub(super) async fn create_database(
     admin.execute(&format!("{} CONNECTION LIMIT 0", creation.trim_end().trim_end_matches(';'))).await?;
 
     let inside = load.open_writer().await?;
-    let missing = stand_in_for_missing(load, &inside, &inventory.roles).await?;
+    let missing = create_placeholders(load, &inside, &inventory.roles).await?;
     let mut statements = vec![format!("ALTER DATABASE {name} OWNER TO {};", quote_identifier(&database.owner))];
     statements.extend(properties.iter().map(|property| rename(&property.definition)));
     statements.push(format!("ALTER DATABASE {name} CONNECTION LIMIT 0 IS_TEMPLATE false;"));

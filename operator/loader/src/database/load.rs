@@ -45,7 +45,7 @@ pub(super) struct Load<'a> {
     /// What it does, and how much of that is done out of how much.
     progress: Cell<(&'static str, u64, u64)>,
     /// The roles that it has created in place of missing ones, as SQL writes them.
-    stand_ins: RefCell<Vec<String>>,
+    placeholders: RefCell<Vec<String>>,
     sandboxes: AtomicU32,
 }
 
@@ -60,7 +60,7 @@ impl<'a> Load<'a> {
             shares: Cell::default(),
             is_free: watch::Sender::new(true),
             progress: Cell::new(("reading the schema", 0, 0)),
-            stand_ins: RefCell::default(),
+            placeholders: RefCell::default(),
             sandboxes: AtomicU32::default(),
         })
     }
@@ -82,12 +82,12 @@ impl<'a> Load<'a> {
         self.shares.set(shares);
     }
 
-    pub(super) fn list_stand_ins(&self) -> Vec<String> {
-        self.stand_ins.borrow().clone()
+    pub(super) fn list_placeholders(&self) -> Vec<String> {
+        self.placeholders.borrow().clone()
     }
 
-    pub(super) fn note_stand_in(&self, role: String) {
-        self.stand_ins.borrow_mut().push(role);
+    pub(super) fn note_placeholder(&self, role: String) {
+        self.placeholders.borrow_mut().push(role);
     }
 
     pub(super) fn begin_step(&self, step: &'static str, total: u64) {

@@ -100,7 +100,7 @@ async fn clean_up(load: &Load<'_>) -> Result<(), LoadError> {
     session.execute(&end).await?;
     if !session.query("SELECT FROM pg_database WHERE datname = $1", &[&name]).await?.is_empty() {
         session.execute(&format!("DROP DATABASE IF EXISTS {name} WITH (FORCE)")).await?;
-        roles::drop_unused(&session, &load.list_stand_ins()).await?;
+        roles::drop_unused(&session, &load.list_placeholders()).await?;
     }
     Ok(())
 }

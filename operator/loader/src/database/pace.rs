@@ -1,4 +1,4 @@
-//! Decides how much of the primary a load may use, and when it has to give way. Pure.
+//! Decides how much of the primary a load may use, and when it has to yield. Pure.
 
 use pgherd_core::quantity::render_bytes;
 

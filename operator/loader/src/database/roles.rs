@@ -15,7 +15,7 @@ pub(super) struct UsedRole {
 }
 
 /// Returns a sentence for each missing role.
-pub(super) async fn stand_in_for_missing(
+pub(super) async fn create_placeholders(
     load: &Load<'_>,
     inside: &Session,
     roles: &[UsedRole],
@@ -28,7 +28,7 @@ pub(super) async fn stand_in_for_missing(
         roles.iter().filter(|role| missing.iter().any(|row| row.get::<_, &str>(0) == role.name))
     {
         inside.execute(&format!("CREATE ROLE {name} NOLOGIN")).await?;
-        load.note_stand_in(name.clone());
+        load.note_placeholder(name.clone());
         let loss = if *is_owner {
             "its objects go to a new role of that name, which can't log in"
         } else {
@@ -41,9 +41,9 @@ pub(super) async fn stand_in_for_missing(
     Ok(sentences)
 }
 
-/// Drops each stand-in that owns nothing, with its grants.
-pub(super) async fn withdraw_stand_ins(load: &Load<'_>) -> Result<(), LoadError> {
-    for role in load.list_stand_ins() {
+/// Drops each placeholder that owns nothing, with its grants.
+pub(super) async fn withdraw_placeholders(load: &Load<'_>) -> Result<(), LoadError> {
+    for role in load.list_placeholders() {
         let inside = load.open_writer().await?;
         // Somebody may have begun to use the role elsewhere meanwhile.
         let is_needed = format!(
@@ -58,7 +58,7 @@ pub(super) async fn withdraw_stand_ins(load: &Load<'_>) -> Result<(), LoadError>
     Ok(())
 }
 
-/// Drops the stand-ins after their database. PostgreSQL refuses that for a role that is in use elsewhere, which then stays.
+/// Drops the placeholders after their database. PostgreSQL refuses that for a role that is in use elsewhere, which then stays.
 pub(super) async fn drop_unused(session: &Session, roles: &[String]) -> Result<(), LoadError> {
     for role in roles {
         if !can_log_in(session, role).await? {
@@ -68,7 +68,7 @@ pub(super) async fn drop_unused(session: &Session, roles: &[String]) -> Result<(
     Ok(())
 }
 
-/// Such a role was declared or altered since, and is no longer a stand-in.
+/// Such a role was declared or altered since, and is no longer a placeholder.
 async fn can_log_in(session: &Session, role: &str) -> Result<bool, LoadError> {
     Ok(!session.query("SELECT FROM pg_roles WHERE oid = to_regrole($1) AND rolcanlogin", &[&role]).await?.is_empty())
 }

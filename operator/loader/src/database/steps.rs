@@ -71,7 +71,7 @@ pub(super) async fn load_and_prove(load: &Load<'_>) -> Result<State, LoadError> 
     differences.extend(proof::compare_schemas(load, &inventory, (&objects, &encoding), definer.list_skipped()).await?);
     let proof_time = proof_began.elapsed();
 
-    roles::withdraw_stand_ins(load).await?;
+    roles::withdraw_placeholders(load).await?;
     load.change_report(|report| {
         report.left.extend(empty_views);
         report.notes.extend(unanalyzed);

@@ -82,7 +82,7 @@ impl DatabaseInventory {
     /// One statement can't be split into several transactions.
     pub(super) fn require_locks(&self, shares: Shares) -> Result<(), LoadError> {
         match &self.largest_tree {
-            Some((table, partitions)) if *partitions > shares.all_locks / 2 => Err(LoadError::GaveWay(format!(
+            Some((table, partitions)) if *partitions > shares.all_locks / 2 => Err(LoadError::Yielded(format!(
                 "a foreign key or a trigger of {table} would lock {partitions} partitions, which is more than half of the primary's \
                  locks. Raise max_locks_per_transaction"
             ))),

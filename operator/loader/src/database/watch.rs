@@ -39,7 +39,7 @@ pub(super) async fn keep_pace(load: &Load<'_>, keeper: &Session, measure: &dyn F
                     load.set_pace(None)?;
                 }
                 Pace::Wait(why) if went_at.elapsed() < PATIENCE => load.set_pace(Some(&why))?,
-                Pace::Wait(why) | Pace::Stop(why) => return Err(LoadError::GaveWay(why)),
+                Pace::Wait(why) | Pace::Stop(why) => return Err(LoadError::Yielded(why)),
             }
             sleep(TICK).await;
         }
@@ -52,7 +52,7 @@ pub(super) async fn keep_pace(load: &Load<'_>, keeper: &Session, measure: &dyn F
     }
 }
 
-/// Returns when the loaded database no longer has the load's name. It gives way to the application only on a volume that fills up.
+/// Returns when the loaded database no longer has the load's name. It yields to the application only on a volume that fills up.
 pub(super) async fn await_renaming(
     load: &Load<'_>,
     keeper: &Session,
@@ -60,7 +60,7 @@ pub(super) async fn await_renaming(
 ) -> Result<(), LoadError> {
     while !keeper.query("SELECT FROM pg_database WHERE datname = $1", &[&load.name()]).await?.is_empty() {
         if let Pace::Stop(why) = decide_pace(&Machine { memory: None, ..measure() }, &Server::default()) {
-            return Err(LoadError::GaveWay(why));
+            return Err(LoadError::Yielded(why));
         }
         for _ in 0..10 {
             require_wanted(load)?;

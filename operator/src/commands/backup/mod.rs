@@ -19,7 +19,7 @@ use std::{
 use jiff::Timestamp;
 use pgherd_backup::{
     create::{BackupError, BackupKind, BackupOptions, BackupOwner, BackupProgress, IncrementalOptions, run_backup},
-    memory::observe_allowance,
+    memory::observe_transfer_budget,
     replication::{
         ConnectOptions,
         tls::{PostgresTls, ServerCheck},
@@ -167,7 +167,7 @@ fn build_options(config: &BackupJobConfig, level: i32) -> BackupOptions {
         damaged: wanted.damaged.clone(),
         ..IncrementalOptions::new(ParentChoice::Newest, wanted.max_chain)
     });
-    options.fit(observe_allowance(config.parallelism), Beside::Nobody);
+    options.fit(observe_transfer_budget(config.parallelism), Beside::Nobody);
     options
 }
 

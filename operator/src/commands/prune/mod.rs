@@ -1,7 +1,7 @@
 //! `pgherd prune --config FILE`: deletes from a store what retention gives up, or the backups that are named, in a Job's pod.
 //! It ends with its outcome in the termination message, and talks to the store alone: it needs no right in Kubernetes.
 
-mod custody;
+mod ownership;
 
 use std::{collections::BTreeSet, error::Error, path::Path, process::ExitCode};
 
@@ -24,11 +24,11 @@ use pgherd_controllers::{
     },
     telemetry::{error_chain, logs},
 };
-use pgherd_core::backup::{maker::Custody, record::ClusterLocation};
+use pgherd_core::backup::{maker::Ownership, record::ClusterLocation};
 use pgherd_crds::Reason;
 use tokio_util::sync::CancellationToken;
 
-use self::custody::{Allowed, settle_custody};
+use self::ownership::{Allowed, settle_ownership};
 use super::{
     backup::{failure::describe_store_failure, render_time},
     first_connection::await_store,
@@ -108,11 +108,11 @@ pub async fn prune(config: &PruneJobConfig, now: Timestamp) -> Result<PruneSumma
     await_store(&store).await?;
     let actor = Actor::Cluster(config.origin.clone());
     actor.validate(&store, &config.location).await.map_err(PruneError::Owner)?;
-    let Allowed { custody, own_wal_only, wal_kept_before } = match &config.schedule {
-        Some(schedule) => settle_custody(&store, &config.location, schedule).await?,
+    let Allowed { ownership, own_wal_only, wal_kept_before } = match &config.schedule {
+        Some(schedule) => settle_ownership(&store, &config.location, schedule).await?,
         None => Allowed::default(),
     };
-    let Custody { deletable, extra, of_other_schedules, in_doubt, .. } = custody;
+    let Ownership { deletable, extra, of_other_schedules, in_doubt, .. } = ownership;
     let options = PruneOptions {
         actor,
         policy: config.policy.map(Into::into).unwrap_or_default(),

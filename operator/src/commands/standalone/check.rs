@@ -15,7 +15,7 @@ use crate::commands::process::build_runtime;
 pub fn check_store(CheckStoreArgs { store: args, json }: &CheckStoreArgs) -> Outcome {
     args.location.warn_of("check-store", &[Unused::SystemId, Unused::BackupId, Unused::Recipients, Unused::Identity]);
     let location = if args.instance { args.read_location()? } else { args.location.read_open()?.cluster };
-    args.give_way()?;
+    args.lower_priority()?;
     let parts = [location.store.prefix.trim_matches('/'), location.cluster.as_str()];
     let prefix: String = parts.iter().filter(|part| !part.is_empty()).map(|part| format!("{part}/")).collect();
     let tried = build_runtime()?.block_on(async {

@@ -15,7 +15,7 @@ use crate::commands::process::build_runtime;
 pub fn list_dumps(args: &StoreArgs) -> Outcome {
     args.location.warn_of("list-dumps", &[Unused::BackupId, Unused::Recipients]);
     let location = args.read_location()?;
-    args.give_way()?;
+    args.lower_priority()?;
     build_runtime()?.block_on(async {
         let found = dumps::list_dumps(&ObjectStore::connect(&location.store).await?, &location).await?;
         for error in &found.unreadable {
@@ -35,7 +35,7 @@ pub fn list_dumps(args: &StoreArgs) -> Outcome {
 pub fn fetch_dump(args: &FetchDumpArgs) -> Outcome {
     args.store.location.warn_of("fetch-dump", &[Unused::BackupId, Unused::Recipients]);
     let (location, id) = (args.store.read_location()?, &args.id);
-    args.store.give_way()?;
+    args.store.lower_priority()?;
     build_runtime()?.block_on(async {
         let store = ObjectStore::connect(&location.store).await?;
         let records = dumps::list_dumps(&store, &location).await?.records;

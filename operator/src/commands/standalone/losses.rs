@@ -40,7 +40,7 @@ struct Entry<'a> {
 pub fn list_losses(args: &LossesArgs) -> Outcome {
     args.store.location.warn_of("list-losses", &[Unused::BackupId, Unused::Recipients]);
     let location = args.store.read_location()?;
-    args.store.give_way()?;
+    args.store.lower_priority()?;
     let question = LossQuestion {
         since: args.since,
         min_rows: args.min_rows,

@@ -21,7 +21,7 @@ use std::{
 use pgherd_backup::{
     catalog::resolve,
     create::{BackupKind, BackupOptions, BackupProgress, observe_peak_rss, run_backup},
-    memory::observe_allowance,
+    memory::observe_transfer_budget,
     recovery_plan::{end_history_at, plan_recovery, read_history},
     restore::{RestoreProgress, RestoreSettings, restore_backup_until, verify_backup_with},
     store::{LONG_RETRY_BUDGET, ObjectStore},
@@ -131,7 +131,7 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
             combine: args.find_combine(record.server_version / 10_000),
             continues: true,
             accepted_losses: args.accept_loss.clone(),
-            allowance: observe_allowance(args.parallelism),
+            transfer_budget: observe_transfer_budget(args.parallelism),
         };
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
         let warning = async {
@@ -175,7 +175,9 @@ pub fn verify(args: &VerifyArgs) -> Outcome {
         let (location, _) = resolve(&store, &location).await?;
         let store = store.with_retry_budget(LONG_RETRY_BUDGET, &cancel);
         let (sender, _receiver) = watch::channel(RestoreProgress::default());
-        Ok::<_, Box<dyn Error>>(verify_backup_with(&store, &location, observe_allowance(None), sender, cancel).await?)
+        Ok::<_, Box<dyn Error>>(
+            verify_backup_with(&store, &location, observe_transfer_budget(None), sender, cancel).await?,
+        )
     })?;
     print(&json!({
         "id": outcome.record.id,

@@ -9,7 +9,7 @@ use std::{
 };
 
 use pgherd_backup::{
-    memory::observe_allowance,
+    memory::observe_transfer_budget,
     recovery_plan::{EndCause, PlannedEnd, ProvenRecovery},
     store::ObjectStore,
     wal::{Delivery, FetchOutcome, Spool, WalError, WalName},
@@ -62,7 +62,7 @@ impl EndCheck {
         location: &ClusterLocation,
         delivery: Delivery<'_>,
     ) -> Result<FetchOutcome, Box<dyn Error>> {
-        let window = observe_allowance(self.parallelism).wal(Beside::Server);
+        let window = observe_transfer_budget(self.parallelism).wal(Beside::Server);
         let spool = Spool { store, location, data: Path::new("."), window };
         let fetched = spool.deliver(delivery, |next| !self.planned.can_do_without(next)).await;
         self.judge(store, location, delivery.name, fetched).await

@@ -28,7 +28,7 @@ use pgherd_agent::postgres::{
 };
 use pgherd_backup::{
     dumps::DumpError,
-    memory::observe_allowance,
+    memory::observe_transfer_budget,
     recovery_plan::{ProofError, prove_later_wal},
     restore::{
         BackupHold, RestoreError, RestoreOutcome, RestoreProgress, RestoreSettings, TablespacePlaces,
@@ -274,12 +274,12 @@ async fn restore_and_start<T>(
         combine,
         continues: false,
         accepted_losses,
-        allowance: observe_allowance(trial.parallelism),
+        transfer_budget: observe_transfer_budget(trial.parallelism),
     };
     let restored =
         restore_backup_with(store, &trial.location, &trial.data, &settings, progress, cancel.clone()).await?;
     let record = &restored.record;
-    let window = settings.allowance.wal(Beside::Nobody);
+    let window = settings.transfer_budget.wal(Beside::Nobody);
     let checks = async {
         fetch_wal(store, &trial.location.cluster, record, &trial.data, window).await?;
         validate_version(&trial.binaries, record).await?;

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use pgherd_backup::{memory::observe_allowance, restore::verify_backup_with, store::ObjectStore};
+use pgherd_backup::{memory::observe_transfer_budget, restore::verify_backup_with, store::ObjectStore};
 use pgherd_controllers::job_api::verification::{config::VerifyJobConfig, outcome::VerifySummary};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -15,8 +15,9 @@ pub(super) async fn read_back(
     config: &VerifyJobConfig,
     cancel: CancellationToken,
 ) -> Result<VerifySummary, VerifyError> {
-    let (began, allowance) = (Instant::now(), observe_allowance(config.parallelism));
-    let read = verify_backup_with(store, &config.location, allowance, watch::Sender::default(), cancel.clone()).await?;
+    let (began, transfer_budget) = (Instant::now(), observe_transfer_budget(config.parallelism));
+    let read =
+        verify_backup_with(store, &config.location, transfer_budget, watch::Sender::default(), cancel.clone()).await?;
     let later_gap = check_later_wal(store, &config.location, &read.record, &cancel).await?;
     Ok(VerifySummary {
         id: read.record.id,

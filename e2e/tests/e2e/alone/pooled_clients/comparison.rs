@@ -1,6 +1,6 @@
 //! Which clients run, and what may become of them. `docs/pooler.md` has the same differences in its table.
 
-use pgherd_e2e::ordinary::{Fate, Habit, Report};
+use pgherd_e2e::ordinary::{ClientState, Habit, Report};
 
 const WRITERS: [&str; 2] = ["c-rw", "c-pooler"];
 const READERS: [&str; 2] = ["c-ro", "c-pooler-ro"];
@@ -73,17 +73,17 @@ impl Routes {
             let is_writer = pooled.service == WRITERS[1];
             let has_transactions = is_writer && self.writers == Mode::Transaction;
             match (event, pooled.habit) {
-                (Event::PoolersReplaced, _) => direct.fate != Fate::Done || pooled.fate != Fate::Done,
+                (Event::PoolersReplaced, _) => direct.state != ClientState::Done || pooled.state != ClientState::Done,
                 // Which clients a lost node takes along is chance.
                 (Event::PoolerLost | Event::ClientsLost, _) => false,
                 (Event::Switchover | Event::Rollout, Habit::Steady) | (_, Habit::IdlePool) if has_transactions => {
-                    pooled.fate != Fate::Done
+                    pooled.state != ClientState::Done
                 }
                 // The keepalives would take much longer than the failover.
                 (Event::PrimaryLost, Habit::LongQuery) if is_writer => {
-                    !matches!(&pooled.fate, Fate::Failed(error) if error.contains("admin forced disconnect"))
+                    !matches!(&pooled.state, ClientState::Failed(error) if error.contains("admin forced disconnect"))
                 }
-                _ => direct.fate == Fate::Done && pooled.fate != Fate::Done,
+                _ => direct.state == ClientState::Done && pooled.state != ClientState::Done,
             }
         };
         let pairs = reports.as_chunks().0.iter().filter(|[direct, pooled]| is_worse(direct, pooled));
@@ -111,6 +111,6 @@ pub(super) fn may_hang(event: Event, report: &Report) -> bool {
 
 pub(super) fn render(reports: &[Report]) -> String {
     let line =
-        |report: &Report| format!("  {:12} {:16} {:?}", report.service, format!("{:?}", report.habit), report.fate);
+        |report: &Report| format!("  {:12} {:16} {:?}", report.service, format!("{:?}", report.habit), report.state);
     Vec::from_iter(reports.iter().map(line)).join("\n")
 }

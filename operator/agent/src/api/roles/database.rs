@@ -82,7 +82,7 @@ async fn make_database(
     if let Some(owner) = owner.filter(|owner| *owner != role.name) {
         return Err(Refusal::Rule(explain_other_owner(name, &owner, &role.name)));
     }
-    let declarer = sessions.request.witness.as_ref().map_or(Declarer::Spec, Declarer::from);
+    let declarer = sessions.request.author.as_ref().map_or(Declarer::Spec, Declarer::from);
     match ensure_database(session, declarer, &role.name, database).await? {
         None => {}
         Some(Missing::Create) => close_databases(session, sessions).await?,

@@ -7,7 +7,7 @@ use pgherd_core::{
     agent_api::REPLICATION_ROLE,
     postgres::roles::{
         OWN_ROLES, WantedRole, is_superuser,
-        record::{AccessRecord, Level, Right, RoleRecord, Witness},
+        record::{AccessRecord, Level, RecordAuthor, Right, RoleRecord},
     },
 };
 use tokio_postgres::Row;
@@ -56,7 +56,7 @@ pub(super) async fn observe_rights(session: &Session, role: &str, which: Rights)
 pub(super) struct Stored {
     pub(super) role: String,
     pub(super) record: RoleRecord,
-    /// False if nothing is written, because the request has no witness or the role is pgherd's own.
+    /// False if nothing is written, because the request has no author or the role is pgherd's own.
     is_kept: bool,
 }
 
@@ -64,11 +64,11 @@ impl Stored {
     /// Notes the declaration of a role that exists, before anything is granted to it.
     pub(super) async fn declare(
         session: &Session,
-        witness: Option<&Witness>,
+        author: Option<&RecordAuthor>,
         role: &WantedRole,
     ) -> Result<Self, SqlError> {
         let name = &role.name;
-        let Some(witness) = witness.filter(|_| !is_superuser(name) && !OWN_ROLES.contains(&name.as_str())) else {
+        let Some(author) = author.filter(|_| !is_superuser(name) && !OWN_ROLES.contains(&name.as_str())) else {
             return Ok(Self { role: name.clone(), record: RoleRecord::default(), is_kept: false });
         };
         let held = observe_rights(session, name, Rights::All).await?;
@@ -79,16 +79,16 @@ impl Stored {
             None if !is_older(session, name).await? => RoleRecord::default(),
             Some(None) | None => RoleRecord::inherit(&held),
         };
-        record.declare(witness, role, &held);
+        record.declare(author, role, &held);
         let mut stored = Self { role: name.clone(), record: before, is_kept: true };
         stored.replace(session, record).await?;
         Ok(stored)
     }
 
-    /// The role's record, if this witness has written it.
-    pub(super) async fn find(session: &Session, witness: &Witness, role: &str) -> Result<Option<Self>, SqlError> {
+    /// The role's record, if this author has written it.
+    pub(super) async fn find(session: &Session, author: &RecordAuthor, role: &str) -> Result<Option<Self>, SqlError> {
         let record = read_setting(session, RECORD, role).await?.and_then(|text| parse(role, &text));
-        let own = record.filter(|record| record.witness == *witness);
+        let own = record.filter(|record| record.author == *author);
         Ok(own.map(|record| Self { role: role.to_owned(), record, is_kept: true }))
     }
 

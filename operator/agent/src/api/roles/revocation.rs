@@ -1,9 +1,9 @@
 //! Revokes what has left a role's declaration, and names the special rights that outlast one. It acts only on records of the request's
-//! own witness.
+//! own author.
 
 use pgherd_core::postgres::roles::{
     Lack, RoleProblem, RolesReport, WantedRole,
-    record::{Origin, Witness},
+    record::{Origin, RecordAuthor},
     tenants::Belonging,
 };
 
@@ -23,8 +23,8 @@ pub(super) async fn revoke_removed(
     role: &WantedRole,
     report: &mut RolesReport,
 ) -> Result<(), SqlError> {
-    let Some(witness) = &sessions.request.witness else { return Ok(()) };
-    let Some(mut stored) = Stored::find(session, witness, &role.name).await? else { return Ok(()) };
+    let Some(author) = &sessions.request.author else { return Ok(()) };
+    let Some(mut stored) = Stored::find(session, author, &role.name).await? else { return Ok(()) };
     if observe_belonging(session, sessions, &role.name).await? != Belonging::Own {
         return Ok(());
     }
@@ -65,7 +65,7 @@ async fn revoke_rights(
 /// Warns of the special rights that this cluster's manifests no longer account for. `declared` are all of `spec.roles`.
 pub(super) async fn find_remains(
     session: &Session,
-    spec: &Witness,
+    spec: &RecordAuthor,
     declared: &[WantedRole],
 ) -> Result<Vec<RoleProblem>, SqlError> {
     let mut problems = Vec::new();
@@ -73,7 +73,7 @@ pub(super) async fn find_remains(
         let special = Vec::from_iter(observe_rights(session, &role, Rights::Special).await?);
         let is_in_spec = declared.iter().any(|known| known.name == role);
         if let Some(message) = record.explain_remains(&role, &special, spec, is_in_spec) {
-            let last_declarer = Some(record.witness.declarer);
+            let last_declarer = Some(record.author.declarer);
             problems.push(RoleProblem { last_declarer, ..RoleProblem::new(&role, Lack::Nothing, message) });
         }
     }

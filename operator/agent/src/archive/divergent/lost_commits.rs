@@ -13,7 +13,7 @@ use pgherd_backup::{
 use pgherd_core::{
     backup::{
         branches::{can_archive_branch, list_timelines_beyond},
-        lost::{BranchVerdict, Commits, LostBranch, decide_fate, decide_noted_fate},
+        lost::{BranchVerdict, Commits, LostBranch, classify_branch, classify_noted_branch},
         record::ClusterLocation,
     },
     postgres::{content::PAGE_BYTES, lsn::Lsn, timeline::TimelineHistory},
@@ -40,7 +40,11 @@ const HISTORY_POLL: Duration = Duration::from_millis(500);
 /// Asks the register, the WAL in the folder `wal`, and the notes in the store whether clients may rely on commits of the tail.
 pub(super) async fn find_lost(agent: &Agent, wal: &Path, tail: &Tail) -> Option<LostBranch> {
     let (timeline, bytes) = (tail.history.timeline, tail.segment_bytes.max(1));
-    if agent.lease.known().is_some_and(|register| decide_fate(&register, timeline, tail.fork) != BranchVerdict::Lost) {
+    if agent
+        .lease
+        .known()
+        .is_some_and(|register| classify_branch(&register, timeline, tail.fork) != BranchVerdict::Lost)
+    {
         return None;
     }
     let segments = list_replayed(wal, tail);
@@ -58,12 +62,14 @@ pub(super) async fn find_lost(agent: &Agent, wal: &Path, tail: &Tail) -> Option<
         Ok(Commits::ProvenAbsent) if !tail.is_end_known => Commits::Unknown,
         found => found.unwrap_or(Commits::Unknown),
     };
-    let fate = match commits.fate() {
-        BranchVerdict::Lost => decide_noted_fate(&Box::pin(try_list_notes(agent)).await, timeline, tail.fork, tail.end),
-        fate => fate,
+    let classification = match commits.classification() {
+        BranchVerdict::Lost => {
+            classify_noted_branch(&Box::pin(try_list_notes(agent)).await, timeline, tail.fork, tail.end)
+        }
+        classification => classification,
     };
     let branch = Branch { timeline, from: tail.fork, to: Lsn(tail.end.0.next_multiple_of(bytes)) };
-    (fate == BranchVerdict::Lost).then(|| describe(branch, fate, commits.last()))
+    (classification == BranchVerdict::Lost).then(|| describe(branch, classification, commits.last()))
 }
 
 /// A cluster that was created again has a new register, and only the notes remember its restores. Notes that can't be read excuse nothing.

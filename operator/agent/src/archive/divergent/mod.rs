@@ -14,7 +14,7 @@ use std::{path::Path, time::Duration};
 use pgherd_core::{
     agent_api::DivergentTail,
     backup::lost::LostBranch,
-    cluster::removal::commits::{Custody, Whereabouts},
+    cluster::removal::commits::{TailStorage, Whereabouts},
 };
 
 pub use self::{files::TailFiles, moved_directory::locate_commits_aside, records::Book, retry::look_after_tails};
@@ -58,7 +58,7 @@ async fn save_and_record(
         error: None,
         lost,
         is_archived: false,
-        custody: None,
+        stored_in: None,
     };
     if tail.end == tail.fork {
         report.error = Some("the WAL that may have followed this position is destroyed".to_owned());
@@ -67,11 +67,11 @@ async fn save_and_record(
         let outcome = match copy_to_volume(agent, wal, &tail).await {
             Ok(folder) => {
                 let place = agent.layout.volume.join(&folder);
-                report.custody = Some(Custody::Copy { folder });
+                report.stored_in = Some(TailStorage::Copy { folder });
                 format!("a copy is on the instance's volume, in {}", place.display())
             }
             Err(why) => {
-                report.custody = report.lost.is_some().then_some(Custody::DataDirectory);
+                report.stored_in = report.lost.is_some().then_some(TailStorage::DataDirectory);
                 why
             }
         };
@@ -79,7 +79,7 @@ async fn save_and_record(
     }
     tracing::warn!(
         timeline = %report.timeline, from = %tail.fork, to = %tail.end, bytes = tail.end.bytes_since(tail.fork),
-        custody = %serde_json::json!(report.custody), kept_at = report.kept_at.as_deref(), error = report.error.as_deref(),
+        stored_in = %serde_json::json!(report.stored_in), kept_at = report.kept_at.as_deref(), error = report.error.as_deref(),
         "this instance had WAL that the new primary does not have"
     );
     let whereabouts = report.locate_commits();
@@ -87,7 +87,7 @@ async fn save_and_record(
     whereabouts
 }
 
-/// Notes in `report` what the object store has got. It has custody only once a recovery can reach the lost commits, or never could.
+/// Notes in `report` what the object store has got. It counts as their storage only once a recovery can reach the lost commits, or never could.
 async fn save_in_store(
     agent: &Agent,
     wal: &Path,
@@ -113,7 +113,7 @@ async fn save_in_store(
             ),
         }
     }
-    (report.error, report.custody) = (None, Some(Custody::Store));
+    (report.error, report.stored_in) = (None, Some(TailStorage::Store));
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use pgherd_core::cluster::{
     register::{MemberId, Term},
-    removal::commits::{Custody, Dispensable, prove_dispensable},
+    removal::commits::{SafeToDelete, TailStorage, prove_safe_to_delete},
 };
 use serde::{Deserialize, Serialize};
 use tokio::{sync::MutexGuard, time::timeout};
@@ -79,10 +79,10 @@ impl<'a> Book<'a> {
     }
 
     pub(super) fn add(&mut self, record: TailRecord) {
-        let is_needed = |earlier: &TailRecord| match &earlier.report.custody {
-            Some(Custody::Copy { .. }) => true,
+        let is_needed = |earlier: &TailRecord| match &earlier.report.stored_in {
+            Some(TailStorage::Copy { .. }) => true,
             // The new record begins at an earlier fork of the same WAL.
-            Some(Custody::DataDirectory) if earlier.member == record.member => false,
+            Some(TailStorage::DataDirectory) if earlier.member == record.member => false,
             _ if earlier.report.is_only_on_volume() => true,
             _ => earlier.report.lost.as_ref().is_some_and(|lost| lost.is_kept(wall_time())),
         };
@@ -95,9 +95,9 @@ impl<'a> Book<'a> {
     pub(super) fn remove_needless_copies(&mut self) {
         let mut records = self.records().to_vec();
         for record in &mut records {
-            let Some(Custody::Copy { folder }) = record.report.custody.clone() else { continue };
+            let Some(TailStorage::Copy { folder }) = record.report.stored_in.clone() else { continue };
             if self.remove_copy(record, &folder) {
-                record.report.custody = None;
+                record.report.stored_in = None;
             }
         }
         self.replace(records);
@@ -105,8 +105,8 @@ impl<'a> Book<'a> {
 
     /// Deletes the copy of this record's tail if the guard agrees, and returns whether the copy is gone.
     pub(super) fn remove_copy(&self, record: &TailRecord, folder: &str) -> bool {
-        let proof = prove_dispensable(record.report.locate_commits()).ok();
-        let Some(proof) = proof.filter(|proof| Dispensable::holds_without_volume(*proof)) else { return false };
+        let proof = prove_safe_to_delete(record.report.locate_commits()).ok();
+        let Some(proof) = proof.filter(|proof| SafeToDelete::holds_without_volume(*proof)) else { return false };
         let removed = remove(&self.agent.layout.volume.join(folder), Proof::Saved(proof));
         removed
             .inspect_err(|error| tracing::warn!(error = describe_chain(error), "a copy of divergent WAL stays"))
@@ -150,9 +150,9 @@ fn read(layout: &Layout) -> Result<Vec<TailRecord>, VolumeError> {
         Stored::Unreadable(error) => return Err(error),
     };
     // A stored record without these fields means that a tail which the store did not get is in this folder.
-    let is_older = newest.source.is_none() && newest.report.custody.is_none() && newest.report.kept_at.is_none();
+    let is_older = newest.source.is_none() && newest.report.stored_in.is_none() && newest.report.kept_at.is_none();
     if is_older && newest.report.lost.is_some() && may_exist(&Kind::DivergentWal.within(&layout.volume)) {
-        newest.report.custody = Some(Custody::Copy { folder: Kind::DivergentWal.name().to_owned() });
+        newest.report.stored_in = Some(TailStorage::Copy { folder: Kind::DivergentWal.name().to_owned() });
     }
     earlier.push(newest);
     Ok(earlier)

@@ -5,7 +5,7 @@ use std::{path::PathBuf, time::Duration};
 
 use pgherd_core::{
     backup::lost::{BranchVerdict, find_dismissed},
-    cluster::removal::commits::{Custody, Whereabouts},
+    cluster::removal::commits::{TailStorage, Whereabouts},
 };
 use tokio::time::timeout;
 
@@ -36,19 +36,19 @@ pub async fn look_after_tails(agent: &Agent) -> Result<(), String> {
     let dismissal = agent.config().dismissal.clone();
     let dismissed = find_dismissed(records.iter().filter_map(|it| it.report.lost.as_ref()), dismissal.as_deref());
     for record in &mut records {
-        let before = record.report.custody.clone();
+        let before = record.report.stored_in.clone();
         let has_expired = !has_store && record.report.has_expired(wall_time());
         if let Some(lost) = record.report.lost.as_mut().filter(|lost| has_expired || Some(lost.found_at) <= dismissed) {
-            lost.fate = BranchVerdict::Dismissed;
+            lost.classification = BranchVerdict::Dismissed;
         }
         if record.report.is_only_on_volume() && has_store {
             saved = save_again(agent, record).await.and(saved);
         }
         // The copy of WAL that nobody needs stays until the next tail takes its place.
-        if let Some(Custody::Copy { folder }) = before.filter(|_| record.report.lost.is_some())
+        if let Some(TailStorage::Copy { folder }) = before.filter(|_| record.report.lost.is_some())
             && book.remove_copy(record, &folder)
         {
-            record.report.custody.take_if(|custody| *custody != Custody::Store);
+            record.report.stored_in.take_if(|stored_in| *stored_in != TailStorage::Store);
         }
     }
     book.replace(records);
@@ -97,7 +97,7 @@ fn release_folders(agent: &Agent, book: &mut Book<'_>) -> Result<(), VolumeError
 
 /// The folder on the volume that has the record's tail.
 fn find_wal(layout: &Layout, record: &TailRecord) -> Result<Option<PathBuf>, VolumeError> {
-    if let Some(Custody::Copy { folder }) = &record.report.custody {
+    if let Some(TailStorage::Copy { folder }) = &record.report.stored_in {
         let folder = layout.volume.join(folder);
         return Ok(exists(&folder)?.then_some(folder));
     }

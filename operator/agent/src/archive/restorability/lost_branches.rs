@@ -12,7 +12,7 @@ use pgherd_backup::{
 };
 use pgherd_core::{
     backup::{
-        lost::{BranchVerdict, LostBranch, decide_fate, decide_noted_fate, find_dismissed},
+        lost::{BranchVerdict, LostBranch, classify_branch, classify_noted_branch, find_dismissed},
         record::ClusterLocation,
     },
     cluster::register::Register,
@@ -45,7 +45,7 @@ pub(super) struct Review<'a> {
 /// The note about a branch that was found just now.
 pub(in crate::archive) fn describe(
     Branch { timeline, from, to }: Branch,
-    fate: BranchVerdict,
+    classification: BranchVerdict,
     last_commit: Option<Timestamp>,
 ) -> LostBranch {
     let found_at = Timestamp::from_second(wall_time().as_second()).unwrap_or_default();
@@ -57,7 +57,7 @@ pub(in crate::archive) fn describe(
         system_id: None,
         shared_after: None,
         found_at,
-        fate,
+        classification,
     }
 }
 
@@ -127,9 +127,10 @@ impl Review<'_> {
 
     async fn examine(&self, branch: Branch, notes: &[LostBranch]) -> Result<LostBranch, WalError> {
         let Branch { timeline, from, to } = branch;
-        let fates = [decide_fate(self.register, timeline, from), decide_noted_fate(notes, timeline, from, to)];
-        match fates.into_iter().find(|fate| *fate != BranchVerdict::Lost) {
-            Some(fate) => Ok(describe(branch, fate, None)),
+        let classifications =
+            [classify_branch(self.register, timeline, from), classify_noted_branch(notes, timeline, from, to)];
+        match classifications.into_iter().find(|classification| *classification != BranchVerdict::Lost) {
+            Some(classification) => Ok(describe(branch, classification, None)),
             None => self.search(branch).await,
         }
     }
@@ -137,7 +138,7 @@ impl Review<'_> {
     async fn search(&self, branch: Branch) -> Result<LostBranch, WalError> {
         let Archiver { history, segment_bytes, .. } = self.archiver;
         let commits = Box::pin(search_branch(self.store, self.location, branch, history, segment_bytes)).await?;
-        Ok(describe(branch, commits.fate(), commits.last()))
+        Ok(describe(branch, commits.classification(), commits.last()))
     }
 
     /// The upgraded database has an archive of its own, from which retention deletes nothing any more.

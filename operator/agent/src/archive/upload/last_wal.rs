@@ -37,7 +37,7 @@ const BATCH: usize = 64;
 
 /// What becomes of the data directory whose WAL is kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum DataDisposition {
     /// It serves again if the restore or the upgrade fails, and then goes on writing into its newest segment.
     MayServeAgain,
     /// Its history has ended. After a crash, its newest segment has commits too.
@@ -48,7 +48,12 @@ pub enum Fate {
 ///
 /// # Errors
 /// [`VolumeError`]; the data directory must stay then.
-pub fn keep(agent: &Agent, register: &Register, directory: &Path, fate: Fate) -> Result<(), VolumeError> {
+pub fn keep(
+    agent: &Agent,
+    register: &Register,
+    directory: &Path,
+    disposition: DataDisposition,
+) -> Result<(), VolumeError> {
     let has_led = |local: LocalState| local.was_primary && local.promoted_term == local.term;
     if agent.config().store.is_none() || !LocalState::read(directory)?.is_some_and(has_led) {
         return Ok(());
@@ -60,7 +65,8 @@ pub fn keep(agent: &Agent, register: &Register, directory: &Path, fate: Fate) ->
     };
     let bytes = newest.segment_bytes;
     let history = observe_history(directory, newest.timeline);
-    let open = (fate == Fate::GivenUp).then(|| Segment::at(newest.timeline, Lsn(newest.end.0 - 1), bytes).to_string());
+    let open = (disposition == DataDisposition::GivenUp)
+        .then(|| Segment::at(newest.timeline, Lsn(newest.end.0 - 1), bytes).to_string());
     let in_pg_wal = retained_wal::observe_ready(&pg_wal)?.chain(open).map(|name| (pg_wal.join(&name), name));
     let retained = retained_wal::observe(&agent.layout)?.into_iter();
     let is_own =

@@ -34,7 +34,7 @@ enum NextInventory {
     AskedAt(Duration),
 }
 
-/// Ends the clients that must give way, until one of the other threads has ended.
+/// Ends the clients that must yield, until one of the other threads has ended.
 pub(super) fn watch(inventory: ProcessInventory, helpers: &Helpers, brakes: &mut Brakes<'_>) -> io::Result<()> {
     let (began, mut pace) = (Instant::now(), Pace::default());
     let mut watch = Watch {

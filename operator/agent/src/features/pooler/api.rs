@@ -15,7 +15,7 @@ use pgherd_protocol::trust::CERTIFICATES_PATH;
 use tokio::{net::TcpStream, time::timeout};
 use tokio_rustls::TlsAcceptor;
 
-use super::{Shared, witness::reach};
+use super::{Shared, reachability::reach};
 use crate::network::{plain::bind_any, tls::build_server_config};
 
 const HANDSHAKE: Duration = Duration::from_secs(5);

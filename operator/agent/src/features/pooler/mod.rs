@@ -15,13 +15,13 @@ mod peers;
 mod plans;
 mod pools;
 mod primary;
+mod reachability;
 mod replicas;
 mod settings;
 mod size;
 mod sockets;
 mod trial;
 pub mod version;
-mod witness;
 
 use std::{
     collections::BTreeSet,
@@ -199,7 +199,7 @@ async fn start_tasks(shared: &Shared, client: kube::Client, register: &Arc<Kuber
     tasks.keep("api", shared, api::serve);
     tasks.keep("metrics", shared, |shared| metrics::serve(shared.folder, shared.listing.subscribe()));
     tasks.keep("pools", shared, pools::watch_pools);
-    tasks.keep("peers", shared, witness::meet_peers);
+    tasks.keep("peers", shared, reachability::meet_peers);
     tasks
 }
 

@@ -55,7 +55,7 @@ pub(super) enum Outcome {
     },
     Skipped(String),
     /// It has ended before the clients would have suffered.
-    GaveWay(Shortage),
+    Yielded(Shortage),
 }
 
 impl<E: std::error::Error + 'static> From<E> for Outcome {
@@ -115,7 +115,7 @@ async fn start_and_load(data: &Path, next: &PrivateServer<'_>, spare_memory: Opt
     let spare = Spare { folder: next.folder.to_owned(), next: next.data.to_owned(), memory: spare_memory, room };
     tokio::select! {
         loaded = dry_run.load_all(&size.databases) => loaded,
-        shortage = spare.await_shortage() => Err(Outcome::GaveWay(shortage)),
+        shortage = spare.await_shortage() => Err(Outcome::Yielded(shortage)),
     }
 }
 

@@ -82,15 +82,15 @@ impl Upgrade {
         self.write_note(Note::Skipped, &note.unwrap_or_default())
     }
 
-    /// Returns why the dry run was skipped. One that has given way, or whose container was killed, is not repeated in this pod.
+    /// Returns why the dry run was skipped. One that has yielded, or whose container was killed, is not repeated in this pod.
     async fn dry_run_with_note(&self, spare_memory: Option<u64>) -> Result<Option<String>, UpgradeError> {
         self.write_note(Note::Stopped, "an earlier dry run was interrupted")?;
         let outcome = self.dry_run_until_sure(spare_memory).await;
-        let stopped = if let Ok(Err(Outcome::GaveWay(shortage))) = &outcome { shortage.explain() } else { "" };
+        let stopped = if let Ok(Err(Outcome::Yielded(shortage))) = &outcome { shortage.explain() } else { "" };
         self.write_note(Note::Stopped, stopped)?;
         match outcome? {
             Ok(()) => Ok(None),
-            Err(Outcome::GaveWay(shortage)) => Ok(Some(shortage.explain().to_owned())),
+            Err(Outcome::Yielded(shortage)) => Ok(Some(shortage.explain().to_owned())),
             Err(Outcome::Skipped(why)) => Ok(Some(why)),
             Err(Outcome::Refused { why, .. }) => Err(UpgradeError::DryRun(why)),
         }

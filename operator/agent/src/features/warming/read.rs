@@ -40,7 +40,7 @@ impl Reader {
         }
         // The node's memory does not count, because other pods need its cache too.
         let config = agent.config();
-        let memory = config.allowance(LimitedGroup::observe().map(|group| group.limit)).memory;
+        let memory = config.transfer_budget(LimitedGroup::observe().map(|group| group.limit)).memory;
         let plan = Arc::new(
             BufferedPages::parse(&list).ok_or(WarmingError::Format)?.plan_reads(memory, config.size.has_huge_pages),
         );

@@ -21,7 +21,7 @@ use crate::{postgres::config::Role, state::agent::Agent, volume::folders::may_ex
 
 /// An answer of just now serves once more: nobody keeps PostgreSQL busy by asking over and over.
 const FRESH: Duration = Duration::from_secs(1);
-/// While an answer has taken this long, busy clients have to give way.
+/// While an answer has taken this long, busy clients have to yield.
 const LATE: Duration = Duration::from_millis(500);
 /// For what every instance is asked, if the user's queries follow.
 const FIRST: Duration = Duration::from_secs(4);

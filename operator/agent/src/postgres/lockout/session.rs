@@ -22,7 +22,7 @@ use crate::{
         interface::LocalSession,
         load::LoadQueries,
         own_access::OwnAccess,
-        own_database::{OWN_DATABASE, STAND_IN, ensure_own_database},
+        own_database::{FALLBACK_DATABASE, OWN_DATABASE, ensure_own_database},
         probe::{Replication, Sample, Sampler},
         roles::WantedRoles,
         session::OwnSession,
@@ -91,9 +91,10 @@ impl FallbackSession {
     /// The session in pgherd's own database. While that is missing or closed, each call gets a new session in another one.
     async fn unshared_sql(&self) -> Result<Arc<OwnSession>, SqlError> {
         match self.own_sql().await {
-            Err(error) if error.is_shut_out() => {
-                self.connect(STAND_IN).await.map_err(|second| if second.is_shut_out() { error } else { second })
-            }
+            Err(error) if error.is_shut_out() => self
+                .connect(FALLBACK_DATABASE)
+                .await
+                .map_err(|second| if second.is_shut_out() { error } else { second }),
             own => own,
         }
     }

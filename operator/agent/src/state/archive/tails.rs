@@ -33,7 +33,7 @@ pub struct Tail {
 }
 
 impl Tail {
-    /// Whether a copy of its files makes the data directory dispensable.
+    /// Whether a copy of its files makes the data directory safe to delete.
     #[must_use]
     pub fn can_be_saved(&self) -> bool {
         self.is_end_known || self.is_rest_enough

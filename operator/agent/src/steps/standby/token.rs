@@ -8,7 +8,7 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    agent_api::{FollowerStage, TokenFate},
+    agent_api::{FollowerStage, TokenState},
     backup::record::ClusterLocation,
     postgres::demotion_token::DemotionToken,
 };
@@ -63,7 +63,7 @@ pub async fn keep_withdrawing(agent: Arc<Agent>) {
     let mut configs = agent.config_changes();
     loop {
         let token = configs.borrow_and_update().former_token.clone();
-        let fate = match token {
+        let state = match token {
             None => None,
             Some(token) if is_to_serve(&agent) => Some(withdraw(&agent, &token).await),
             Some(_) => {
@@ -71,8 +71,8 @@ pub async fn keep_withdrawing(agent: Arc<Agent>) {
                 continue;
             }
         };
-        let has_failed = matches!(fate, Some(TokenFate::Unknown(_)));
-        agent.board.update(|status| status.token_fate = fate);
+        let has_failed = matches!(state, Some(TokenState::Unknown(_)));
+        agent.board.update(|status| status.token_state = state);
         tokio::select! {
             Ok(()) = configs.changed() => {}
             () = sleep(RETRY_AFTER), if has_failed => {}
@@ -87,14 +87,14 @@ fn is_to_serve(agent: &Agent) -> bool {
         || agent.board.status().follower.is_some_and(|it| it.stage == FollowerStage::Promoted)
 }
 
-async fn withdraw(agent: &Agent, token: &DemotionToken) -> TokenFate {
+async fn withdraw(agent: &Agent, token: &DemotionToken) -> TokenState {
     let config = agent.config();
-    let Some(store) = config.store.clone() else { return TokenFate::Unknown("spec.backup is not set".to_owned()) };
+    let Some(store) = config.store.clone() else { return TokenState::Unknown("spec.backup is not set".to_owned()) };
     let archive = ClusterLocation { store, cluster: config.cluster.clone(), system_id: token.system_id() };
     match claim(&archive, token, &TokenUser::Source).await {
-        Ok(TokenUser::Source) => TokenFate::Withdrawn,
-        Ok(TokenUser::Standby { cluster, .. }) => TokenFate::UsedBy(cluster),
-        Err(why) => TokenFate::Unknown(why),
+        Ok(TokenUser::Source) => TokenState::Withdrawn,
+        Ok(TokenUser::Standby { cluster, .. }) => TokenState::UsedBy(cluster),
+        Err(why) => TokenState::Unknown(why),
     }
 }
 

@@ -44,10 +44,10 @@ async fn the_applications_database_stays_gone_in_the_next_pod() {
 async fn a_declared_database_stays_gone_until_somebody_creates_it_or_declares_it_anew() {
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
-    for (witness, name) in [(spec_of("shop"), "wiki"), (object("first"), "blog")] {
-        assert_eq!(declare(&primary, &witness, owner(name, &[name])).await.problems, []);
+    for (author, name) in [(spec_of("shop"), "wiki"), (object("first"), "blog")] {
+        assert_eq!(declare(&primary, &author, owner(name, &[name])).await.problems, []);
         run(&primary, "postgres", "SELECT").await.execute(&format!("DROP DATABASE {name}")).await.unwrap();
-        let problems = declare(&primary, &witness, owner(name, &[name])).await.problems;
+        let problems = declare(&primary, &author, owner(name, &[name])).await.problems;
         assert_eq!(list_databases(&primary).await, "app");
         assert_eq!(problems.iter().map(|problem| &problem.lacks).collect::<Vec<_>>(), [&Lack::Part], "{problems:?}");
 
@@ -55,11 +55,11 @@ async fn a_declared_database_stays_gone_until_somebody_creates_it_or_declares_it
         let printed = problems[0].message.lines().last().unwrap();
         let statement = shlex::split(printed).unwrap().pop().unwrap();
         run(&primary, "postgres", "SELECT").await.execute(&statement).await.unwrap();
-        assert_eq!(declare(&primary, &witness, owner(name, &[name])).await.problems, []);
+        assert_eq!(declare(&primary, &author, owner(name, &[name])).await.problems, []);
 
         run(&primary, "postgres", "SELECT").await.execute(&format!("DROP DATABASE {name}")).await.unwrap();
-        assert_eq!(declare(&primary, &witness, owner(name, &[])).await.problems, []);
-        assert_eq!(declare(&primary, &witness, owner(name, &[name])).await.problems, []);
+        assert_eq!(declare(&primary, &author, owner(name, &[])).await.problems, []);
+        assert_eq!(declare(&primary, &author, owner(name, &[name])).await.problems, []);
         assert_eq!(list_databases(&primary).await, format!("app {name}"));
         run(&primary, "postgres", "SELECT").await.execute(&format!("DROP DATABASE {name}")).await.unwrap();
     }

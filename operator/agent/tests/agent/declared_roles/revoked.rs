@@ -1,24 +1,24 @@
 //! An attribute or a membership that leaves a declaration is revoked, and nothing else is.
 
-use pgherd_core::{cluster::register::VoterSet, postgres::roles::record::Witness};
+use pgherd_core::{cluster::register::VoterSet, postgres::roles::record::RecordAuthor};
 
 use super::*;
 use crate::support::electing::wait_primary;
 
-pub(super) fn spec_of(cluster: &str) -> Witness {
-    Witness { cluster: cluster.into(), declarer: cluster.into(), restored_at: None }
+pub(super) fn spec_of(cluster: &str) -> RecordAuthor {
+    RecordAuthor { cluster: cluster.into(), declarer: cluster.into(), restored_at: None }
 }
 
-pub(super) fn object(uid: &str) -> Witness {
-    Witness { declarer: uid.into(), ..spec_of("shop") }
+pub(super) fn object(uid: &str) -> RecordAuthor {
+    RecordAuthor { declarer: uid.into(), ..spec_of("shop") }
 }
 
-pub(super) async fn declare(primary: &Instance, witness: &Witness, mut roles: Vec<WantedRole>) -> RolesReport {
-    let is_whole_spec = witness.declarer == witness.cluster;
+pub(super) async fn declare(primary: &Instance, author: &RecordAuthor, mut roles: Vec<WantedRole>) -> RolesReport {
+    let is_whole_spec = author.declarer == author.cluster;
     for role in &mut roles {
         role.ordinary = !is_whole_spec;
     }
-    let request = RolesRequest { roles, is_whole_spec, witness: Some(witness.clone()), ..RolesRequest::default() };
+    let request = RolesRequest { roles, is_whole_spec, author: Some(author.clone()), ..RolesRequest::default() };
     apply_roles(&primary.agent, &request).await.unwrap()
 }
 
@@ -88,11 +88,11 @@ async fn what_leaves_a_declaration_is_revoked_and_what_was_granted_by_hand_stays
 async fn an_upgrade_a_copy_and_a_restore_revoke_nothing_and_later_removals_count() {
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
-    let restored = Witness { restored_at: Some("2027-01-01T00:00:00Z".into()), ..spec_of("copy") };
-    // An operator of 0.11.0 names no witness.
+    let restored = RecordAuthor { restored_at: Some("2027-01-01T00:00:00Z".into()), ..spec_of("copy") };
+    // An operator of 0.11.0 names no author.
     apply_spec(&primary.agent, vec![with("dba", "SUPERUSER CREATEDB CREATEROLE REPLICATION BYPASSRLS pg_monitor")])
         .await;
-    for (witness, declared, left, is_named) in [
+    for (author, declared, left, is_named) in [
         (
             spec_of("shop"),
             "CREATEDB CREATEROLE REPLICATION BYPASSRLS pg_monitor",
@@ -111,9 +111,9 @@ async fn an_upgrade_a_copy_and_a_restore_revoke_nothing_and_later_removals_count
         (restored.clone(), "REPLICATION", "CREATEDB REPLICATION", false),
     ] {
         for _ in 0..2 {
-            let report = declare(&primary, &witness, vec![with("dba", declared)]).await;
-            assert_eq!(rights(&primary, "dba").await, format!("LOGIN SUPERUSER {left}"), "{witness:?} {declared}");
-            assert_eq!(name_remains(&report).len(), usize::from(is_named), "{witness:?} {declared}");
+            let report = declare(&primary, &author, vec![with("dba", declared)]).await;
+            assert_eq!(rights(&primary, "dba").await, format!("LOGIN SUPERUSER {left}"), "{author:?} {declared}");
+            assert_eq!(name_remains(&report).len(), usize::from(is_named), "{author:?} {declared}");
         }
     }
     primary.terminate().await;

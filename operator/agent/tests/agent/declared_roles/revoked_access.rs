@@ -1,6 +1,6 @@
 //! Access that is lowered or removed is revoked with its default privileges, and what was granted by hand stays.
 
-use pgherd_core::postgres::roles::record::Witness;
+use pgherd_core::postgres::roles::record::RecordAuthor;
 
 use super::{
     revoked::{declare, object, spec_of},
@@ -10,11 +10,11 @@ use super::{
 const TABLES: &str = "SET search_path = public; SET ROLE app; CREATE SCHEMA s; CREATE TABLE a (id serial); CREATE TABLE b (); RESET ROLE";
 const READS: &str = "a:r a_id_seq:r app:c b:r later-S:r later-n:U later-r:r public:U s:U";
 
-async fn set_access(primary: &Instance, witness: &Witness, access: Option<Access>) -> RolesReport {
+async fn set_access(primary: &Instance, author: &RecordAuthor, access: Option<Access>) -> RolesReport {
     let databases = access.map(|access| database("app", access)).into_iter();
     let (connects_to, databases) = databases.partition(|database| database.access == Access::Connect);
     let web = WantedRole { name: "web".into(), databases, connects_to, ..WantedRole::default() };
-    let report = declare(primary, witness, vec![web]).await;
+    let report = declare(primary, author, vec![web]).await;
     assert_eq!(report.problems, []);
     report
 }
@@ -34,12 +34,12 @@ async fn each_lower_level_revokes_what_the_higher_one_gave_and_nothing_that_was_
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let inside = run(&primary, "app", TABLES).await;
-    for witness in [spec_of("shop"), object("web")] {
-        set_access(&primary, &witness, Some(Access::ReadWrite)).await;
+    for author in [spec_of("shop"), object("web")] {
+        set_access(&primary, &author, Some(Access::ReadWrite)).await;
         for (access, left) in [(Some(Access::ReadOnly), READS), (Some(Access::Connect), "app:c"), (None, "")] {
-            assert_eq!(set_access(&primary, &witness, access).await.revoked.len(), 1);
+            assert_eq!(set_access(&primary, &author, access).await.revoked.len(), 1);
             assert_eq!(privileges(&inside).await, left, "{access:?}");
-            assert!(set_access(&primary, &witness, access).await.revoked.is_empty());
+            assert!(set_access(&primary, &author, access).await.revoked.is_empty());
         }
     }
 
@@ -64,18 +64,18 @@ async fn access_outlasts_an_upgrade_and_a_copy_until_this_cluster_sees_it_leave(
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let inside = run(&primary, "app", TABLES).await;
-    // An operator of 0.11.0 names no witness.
+    // An operator of 0.11.0 names no author.
     apply_spec(&primary.agent, vec![WantedRole { databases: vec![database("app", Access::ReadOnly)], ..role("web") }])
         .await;
-    for (witness, access) in [
+    for (author, access) in [
         (spec_of("shop"), None),
         (spec_of("shop"), Some(Access::ReadOnly)),
         (spec_of("copy"), None),
         (object("other"), Some(Access::Connect)),
         (spec_of("copy"), Some(Access::ReadOnly)),
     ] {
-        assert!(set_access(&primary, &witness, access).await.revoked.is_empty());
-        assert_eq!(privileges(&inside).await, READS, "{witness:?} {access:?}");
+        assert!(set_access(&primary, &author, access).await.revoked.is_empty());
+        assert_eq!(privileges(&inside).await, READS, "{author:?} {access:?}");
     }
     set_access(&primary, &spec_of("copy"), None).await;
     assert_eq!(privileges(&inside).await, "");

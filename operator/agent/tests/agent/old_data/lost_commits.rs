@@ -67,7 +67,7 @@ async fn prune(store: &ObjectStore, location: &ClusterLocation) -> usize {
 /// Makes the copy that `CommitsLost` advises, and counts its rows.
 async fn count_lost_rows(location: &ClusterLocation) -> i64 {
     let mut cluster = prepare();
-    cluster.stand_in(CLIENT);
+    cluster.fake_program(CLIENT);
     cluster.config.store = with_prefix(location, "copy");
     let from = BackupLocation { cluster: location.clone(), backup_id: String::new() };
     cluster.config.bootstrap = Bootstrap::Recovery {

@@ -38,7 +38,7 @@ impl Site {
     pub(super) fn cluster(&self, uid: &str) -> Cluster {
         let mut cluster =
             Cluster::new(MemoryRegister::new(Register { quorum: VoterSet::default(), ..first_register() }), 2);
-        cluster.stand_in(CLIENT);
+        cluster.fake_program(CLIENT);
         cluster.config.initdb.wal_segment_size = Some(1);
         cluster.config.store = Some(self.minio.config.clone());
         cluster.config.uid = uid.to_owned();

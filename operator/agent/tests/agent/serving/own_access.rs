@@ -115,7 +115,7 @@ async fn a_primary_that_waits_for_its_voters_repairs_the_role_with_which_they_co
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_agents_session_gives_way_to_a_drop_of_its_database() {
+async fn the_agents_session_yields_to_a_drop_of_its_database() {
     let (_cluster, mut all) = start_cluster(1).await;
     session(&all[0], "template1").await.execute_within("DROP DATABASE IF EXISTS postgres;", TIMEOUT).await.unwrap();
     wait_serving(&all[0]).await;

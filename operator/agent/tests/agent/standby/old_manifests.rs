@@ -5,7 +5,7 @@ use std::time::Duration;
 use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::recovery_plan::look_at_source;
 use pgherd_core::{
-    agent_api::{InstanceConfig, InstanceStatus, PromotionTarget, TokenFate, TroubleKind, Verdict},
+    agent_api::{InstanceConfig, InstanceStatus, PromotionTarget, TokenState, TroubleKind, Verdict},
     backup::record::StoreConfig,
     cluster::{
         register::{Register, Term},
@@ -25,10 +25,10 @@ use crate::support::{
 };
 
 /// What the agent of a demoted source finds out when it is to serve again.
-async fn withdraw(site: &mut Site, instance: &Instance, token: &DemotionToken) -> TokenFate {
+async fn withdraw(site: &mut Site, instance: &Instance, token: &DemotionToken) -> TokenState {
     site.cluster.config.former_token = Some(token.clone());
     site.deliver(&[instance]);
-    wait_for(instance, "the token's fate", |status| status.token_fate.is_some()).await.token_fate.unwrap()
+    wait_for(instance, "the token's state", |status| status.token_state.is_some()).await.token_state.unwrap()
 }
 
 async fn assert_refused(instance: &Instance, words: &str) {
@@ -56,7 +56,7 @@ async fn a_used_token_promotes_no_second_standby_and_its_source_learns_of_it() {
 
     west.target(&[&second], PromotionTarget::DemotionToken(token.clone()));
     assert_refused(&second, "already promoted the standby db/c (UID east)").await;
-    assert_eq!(withdraw(&mut south, &primary, &token).await, TokenFate::UsedBy("db/c".to_owned()));
+    assert_eq!(withdraw(&mut south, &primary, &token).await, TokenState::UsedBy("db/c".to_owned()));
     for instance in [first, second, primary] {
         instance.terminate().await;
     }
@@ -75,7 +75,7 @@ async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody()
     wait_verdict(&one, |verdict| *verdict == Verdict::Met).await;
     let chosen = register_taken_over(&Register::default(), &one.agent.board.status(), Term(0), 0);
 
-    assert_eq!(withdraw(&mut south, &primary, &token).await, TokenFate::Withdrawn);
+    assert_eq!(withdraw(&mut south, &primary, &token).await, TokenState::Withdrawn);
     north.cluster.register.edit(|register| *register = chosen);
     let has_ended = |status: &InstanceStatus| status.is_primary || status.message.contains("taken the token back");
     assert!(!wait_for(&one, "refused", has_ended).await.is_primary);

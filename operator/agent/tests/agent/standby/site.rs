@@ -44,7 +44,7 @@ impl Site {
         let store = tempfile::tempdir_in("/tmp").unwrap();
         let (minio, mut cluster) =
             (Server::start_minio(store.path()).await, Cluster::new(MemoryRegister::new(register), instances));
-        cluster.stand_in(CLIENT);
+        cluster.fake_program(CLIENT);
         cluster.config.store = Some(minio.config.clone());
         cluster.config.initdb.wal_segment_size = Some(1);
         Self { cluster, minio, _store: store }

@@ -197,7 +197,7 @@ impl Cluster {
     }
 
     /// Runs this script where pgherd would be called, and names an object store that nobody serves.
-    pub fn stand_in(&mut self, script: &str) {
+    pub fn fake_program(&mut self, script: &str) {
         self.executable = self.root.path().join("executable");
         fs::write(&self.executable, script).unwrap();
         fs::set_permissions(&self.executable, fs::Permissions::from_mode(0o755)).unwrap();
@@ -207,7 +207,7 @@ impl Cluster {
     /// Starts a MinIO, to which the instances archive for as long as the returned value lives.
     pub async fn archive_to_minio(&mut self) -> Server {
         let minio = Server::start_minio(self.root.path()).await;
-        self.stand_in(archive::CLIENT);
+        self.fake_program(archive::CLIENT);
         self.config.store = Some(minio.config.clone());
         minio
     }

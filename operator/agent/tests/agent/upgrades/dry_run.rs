@@ -57,7 +57,7 @@ async fn the_realistic_fixture_passes_the_dry_run_and_is_upgraded_although_its_d
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn the_dry_run_gives_way_to_a_client_that_needs_a_lock() {
+async fn the_dry_run_yields_to_a_client_that_needs_a_lock() {
     let (cluster, primary, upgrade) = prepare().await;
     primary.psql("app", r"SELECT format('CREATE TABLE t%s (id int)', n) FROM generate_series(1, 2000) n \gexec").await;
     check_beside(&primary, &upgrade, "TRUNCATE public.t1").await.unwrap();
@@ -85,7 +85,7 @@ fn read_skip_note(upgrade: &Upgrade) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
-async fn a_dry_run_that_grows_gives_way_and_is_not_repeated() {
+async fn a_dry_run_that_grows_yields_and_is_not_repeated() {
     let (_cluster, primary, upgrade) = prepare().await;
     upgrade.check(Some(160 << 20)).await.unwrap();
     assert_eq!(read_skip_note(&upgrade), "", "an ordinary schema fits");

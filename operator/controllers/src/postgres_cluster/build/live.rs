@@ -19,7 +19,7 @@ use crate::{
     kubernetes::pins::Pins,
     pod::ids::{keep_ids, leave_ids_out},
     postgres_cluster::{
-        allowance::{Allowance, ModeVerdict, decide_allowance, decide_mode},
+        exemption::{Exemption, ModeVerdict, decide_exemption, decide_mode},
         observe::{Observed, network::Neighbours},
         validate::{ValidatedCluster, ValidatedPooler},
     },
@@ -45,7 +45,7 @@ pub struct Live<'a> {
     /// What each Deployment of poolers has made of the user's parameters.
     pub pooler_parameters: BTreeMap<PoolerTarget, &'a ParameterRecord>,
     /// What the cluster may leave open. It is recorded on the objects.
-    pub allowance: Option<Allowance>,
+    pub exemption: Option<Exemption>,
     /// The poolers that run in mode `Session`, although the spec asks for `Transaction`.
     pub held_poolers: BTreeSet<PoolerTarget>,
 }
@@ -53,11 +53,11 @@ pub struct Live<'a> {
 impl Live<'_> {
     /// With only the fields that decide who may connect.
     #[must_use]
-    pub fn with_allowance(cluster: &ValidatedCluster, observed: &Observed) -> Self {
+    pub fn with_exemption(cluster: &ValidatedCluster, observed: &Observed) -> Self {
         let is_held = |pooler: &&ValidatedPooler| decide_mode(cluster, pooler, observed) != ModeVerdict::Followed;
         Self {
-            neighbours: observed.allowance.neighbours.clone(),
-            allowance: Some(decide_allowance(cluster, &observed.allowance)),
+            neighbours: observed.exemption.neighbours.clone(),
+            exemption: Some(decide_exemption(cluster, &observed.exemption)),
             held_poolers: cluster.poolers.iter().filter(is_held).map(|pooler| pooler.target).collect(),
             ..Self::default()
         }
@@ -67,10 +67,10 @@ impl Live<'_> {
 pub(super) fn fit_to_live(resources: &mut Resources, input: &BuildInput<'_>) {
     let live = &input.live;
     keep_claim_templates(&mut resources.stateful_set, live.stateful_set);
-    if let Some(allowance) = &live.allowance {
+    if let Some(exemption) = &live.exemption {
         let of_policy = resources.network_policy.as_mut().map(|policy| &mut policy.metadata);
         let holders = [&mut resources.config_map.metadata, &mut resources.stateful_set.metadata];
-        holders.into_iter().chain(of_policy).for_each(|metadata| allowance.write(metadata));
+        holders.into_iter().chain(of_policy).for_each(|metadata| exemption.write(metadata));
     }
     let of_template = input.live_pod.and_then(|pod| pod.service_account_name.as_ref());
     let accounts = live.accounts.iter().copied().chain(of_template).chain(&input.cluster.pods.account);

@@ -101,7 +101,7 @@ pub fn build_resources(input: &BuildInput<'_>) -> Result<Resources, BuildError> 
         let mode = if input.live.held_poolers.contains(&pooler.target) { PoolMode::Session } else { pooler.mode };
         build_pooler(cluster, &ValidatedPooler { mode, ..pooler.clone() }, input.pgherd_image, input.pooler_image)
     };
-    let ingress = input.live.allowance.as_ref().map(|allowance| allowance.ingress).unwrap_or_default();
+    let ingress = input.live.exemption.as_ref().map(|exemption| exemption.ingress).unwrap_or_default();
     let neighbours = &input.live.neighbours;
     let network_policy = network_policy::build_network_policy(cluster, input.operator_namespace, neighbours, ingress);
     let mut resources = Resources {

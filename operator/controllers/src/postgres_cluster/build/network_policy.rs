@@ -22,7 +22,7 @@ use pgherd_crds::names::{self, BACKUP_APP, keys};
 use self::others::{has_own_policy, is_egress_restricted, is_ingress_restricted};
 use super::{APP_NAME, metadata, pooler::pooler_app, services::POSTGRES_PORT};
 use crate::postgres_cluster::{
-    allowance::Ingress,
+    exemption::Ingress,
     observe::network::Neighbours,
     validate::{Admitted, ValidatedCluster, ValidatedNetworkPolicy},
 };

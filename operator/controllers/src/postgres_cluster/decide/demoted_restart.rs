@@ -2,7 +2,7 @@
 //! archive can't be asked. Nothing can prove that a token is unused, because a standby may be unable to say so. So in every other case
 //! the cluster starts, and its status warns.
 
-use pgherd_core::agent_api::TokenFate;
+use pgherd_core::agent_api::TokenState;
 use pgherd_crds::{Reason, names::keys};
 
 use super::{Plan, PlanInput, Stall};
@@ -29,9 +29,9 @@ impl<'a> DemotedRestart<'a> {
     #[must_use]
     pub fn of(cluster: &'a ValidatedCluster, observed: &'a Observed) -> Option<Self> {
         let former = cluster.former_demotion.as_ref()?;
-        let in_archive = list_fates(observed).find_map(|fate| match fate {
-            TokenFate::UsedBy(standby) => Some(standby),
-            TokenFate::Withdrawn | TokenFate::Unknown(_) => None,
+        let in_archive = list_token_states(observed).find_map(|state| match state {
+            TokenState::UsedBy(standby) => Some(standby),
+            TokenState::Withdrawn | TokenState::Unknown(_) => None,
         });
         let has_begun = observed
             .register()
@@ -54,13 +54,14 @@ impl<'a> DemotedRestart<'a> {
 }
 
 /// The answers of the agents that have asked the archive.
-pub fn list_fates(observed: &Observed) -> impl Iterator<Item = &TokenFate> {
-    observed.pods.iter().filter_map(|pod| pod.status()?.token_fate.as_ref())
+pub fn list_token_states(observed: &Observed) -> impl Iterator<Item = &TokenState> {
+    observed.pods.iter().filter_map(|pod| pod.status()?.token_state.as_ref())
 }
 
 /// Why the archive has answered none of the agents that have asked it.
 fn find_doubt(observed: &Observed) -> Option<&String> {
-    let reasons = list_fates(observed).map(|fate| if let TokenFate::Unknown(why) = fate { Some(why) } else { None });
+    let reasons =
+        list_token_states(observed).map(|state| if let TokenState::Unknown(why) = state { Some(why) } else { None });
     reasons.collect::<Option<Vec<_>>>()?.pop()
 }
 
@@ -78,7 +79,7 @@ pub(super) fn plan_staying_down(input: &PlanInput<'_>, plan: &mut Plan) -> bool 
             );
             plan.stalled = Some(Stall::new(Reason::TakenOver, message));
         }
-        None if list_fates(input.observed).next().is_none() => {
+        None if list_token_states(input.observed).next().is_none() => {
             plan.note = Some("the cluster on these volumes was demoted; waiting until an instance has asked the archive whether a standby was promoted".to_owned());
         }
         None if !restart.is_accepted()

@@ -102,7 +102,7 @@ pub(super) fn plan_stopping(input: &PlanInput<'_>, memory: &Memory, plan: &mut P
 
 /// Begins the demotion, once the spec is valid, the reconcile has nothing else to do and no other change runs.
 pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &mut Plan) {
-    let is_asked = input.cluster.demoted && !input.cluster.is_stand_in;
+    let is_asked = input.cluster.demoted && !input.cluster.is_last_valid_spec;
     if !is_asked || plan.action != Action::Nothing || input.view.register.state() != RoleState::Held {
         return;
     }

@@ -105,7 +105,11 @@ pub(in crate::postgres_cluster) fn keep_instances<'a>(
             (observed.template.replicas, InstancesKept::ForShutdownMarker)
         }
         // Nothing ends these pods, so they still need failovers.
-        None if cluster.is_stand_in && cluster.instances == 0 && !cluster.demoted && observed.template.replicas > 0 => {
+        None if cluster.is_last_valid_spec
+            && cluster.instances == 0
+            && !cluster.demoted
+            && observed.template.replicas > 0 =>
+        {
             (observed.template.replicas, InstancesKept::ForInvalidSpec)
         }
         None => return Cow::Borrowed(cluster),

@@ -20,7 +20,7 @@ impl Limits {
             Action::Change { kind, .. } => match kind {
                 // The first database must be the one that the user wants now.
                 Bootstrap => self.is_valid,
-                // A stand-in plans only those steps in place that finish or take back what has begun.
+                // With the last valid spec, a reconcile plans only those steps in place that finish or take back what has begun.
                 GiveUp | InPlace | Rebuild | Record | Regrant | Stall | Voters => true,
             },
             Action::Planned(planned) => match planned {

@@ -56,7 +56,7 @@ fn a_reverted_version_alone_changes_nothing() {
     let reverted = upgraded(16);
     assert!(!rolls_back(&reverted));
     let cluster = fit(&reverted, &with_kept_replica());
-    assert_eq!((cluster.image.as_str(), cluster.is_stand_in), ("registry/pg:17", false));
+    assert_eq!((cluster.image.as_str(), cluster.is_last_valid_spec), ("registry/pg:17", false));
 }
 
 /// Gives the object the annotation of the command that ends this message.

@@ -13,9 +13,9 @@ use pgherd_crds::{
 use super::held::before_upgrade;
 use crate::postgres_cluster::validate::{PendingUpgrade, Problem, Requests, ValidatedCluster, read_restore};
 
-/// Gives a stand-in the status and the requests that the object has now.
+/// Gives the last valid spec the status and the requests that the object has now.
 pub(super) fn follow_requests(
-    stand_in: ValidatedCluster,
+    last_valid: ValidatedCluster,
     object: &PostgresCluster,
     unread: &[Problem],
 ) -> ValidatedCluster {
@@ -24,20 +24,20 @@ pub(super) fn follow_requests(
 
     let suspended = if is_unread("spec.suspend") { status.is_true(SUSPENDED) } else { spec.suspend == Some(true) };
     let restore = if is_unread("spec.restore") {
-        stand_in.restore.clone().or_else(|| status.restore.as_ref().map(|known| name_restore(&known.id)))
+        last_valid.restore.clone().or_else(|| status.restore.as_ref().map(|known| name_restore(&known.id)))
     } else {
         read_restore(spec)
     };
-    let stays_demoted = stand_in.demoted && (spec.retired == Some(true) || is_unread("spec.retired"));
+    let stays_demoted = last_valid.demoted && (spec.retired == Some(true) || is_unread("spec.retired"));
     let is_withdrawn = |upgrade: &&PendingUpgrade| {
         !asks_for_upgrade(spec, upgrade) && !is_unread("spec.version") && !is_unread("spec.updates")
     };
-    let stand_in = match stand_in.upgrade.as_ref().filter(is_withdrawn) {
-        Some(withdrawn) => ValidatedCluster { upgrade: None, ..before_upgrade(&stand_in, withdrawn) },
-        None => stand_in,
+    let last_valid = match last_valid.upgrade.as_ref().filter(is_withdrawn) {
+        Some(withdrawn) => ValidatedCluster { upgrade: None, ..before_upgrade(&last_valid, withdrawn) },
+        None => last_valid,
     };
     ValidatedCluster {
-        is_stand_in: true,
+        is_last_valid_spec: true,
         suspended,
         restore,
         // A token that was shown can't be taken back.
@@ -45,7 +45,7 @@ pub(super) fn follow_requests(
         requests: Requests::of(object),
         generation: object.metadata.generation.unwrap_or_default(),
         status,
-        ..stand_in
+        ..last_valid
     }
 }
 
@@ -54,7 +54,7 @@ fn asks_for_upgrade(spec: &PostgresClusterSpec, upgrade: &PendingUpgrade) -> boo
     spec.version == Some(upgrade.version) && (is_permitted || upgrade.goes_back)
 }
 
-/// Only the id matters: a stand-in begins no restore, and the register has the target of one that has begun.
+/// Only the id matters: the last valid spec begins no restore, and the register has the target of one that has begun.
 fn name_restore(id: &str) -> RestoreRequest {
     let question = RestoreQuestion {
         backup_id: None,

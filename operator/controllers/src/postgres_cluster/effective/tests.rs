@@ -45,12 +45,12 @@ fn find_spec(
 
 fn valid(fields: &str) -> ValidatedCluster {
     let cluster = find_spec(&object(fields), &[], &[], None);
-    assert!(!cluster.is_stand_in, "{fields}");
+    assert!(!cluster.is_last_valid_spec, "{fields}");
     cluster
 }
 
 /// The spec in force once the fields `before` have become `after`, and a Secret is missing. The second one is that of a restarted operator.
-fn stand_ins(before: &str, after: &str) -> [ValidatedCluster; 2] {
+fn last_valid_specs(before: &str, after: &str) -> [ValidatedCluster; 2] {
     [Some(&valid(before)), None].map(|last| find_spec(&object(after), &[], &[problem("spec.env[0]")], last))
 }
 
@@ -65,14 +65,14 @@ fn plan(cluster: &ValidatedCluster) -> Plan {
 #[test]
 fn a_restore_that_is_cancelled_beside_a_mistake_does_not_run() {
     assert!(matches!(plan(&valid(RESTORE)).action, Action::Change { kind: ChangeKind::InPlace, .. }));
-    for cluster in stand_ins(RESTORE, PLAIN) {
+    for cluster in last_valid_specs(RESTORE, PLAIN) {
         assert_eq!((plan(&cluster).action, cluster.restore), (Action::Nothing, None));
     }
 }
 
 #[test]
 fn a_restore_waits_for_a_valid_spec_and_says_so() {
-    for cluster in [stand_ins(RESTORE, RESTORE), stand_ins(PLAIN, RESTORE)].concat() {
+    for cluster in [last_valid_specs(RESTORE, RESTORE), last_valid_specs(PLAIN, RESTORE)].concat() {
         let plan = plan(&cluster);
         assert_eq!(plan.action, Action::Nothing);
         assert!(plan.changes.restore.unwrap().message.unwrap().contains("once the spec is valid"));
@@ -82,8 +82,8 @@ fn a_restore_waits_for_a_valid_spec_and_says_so() {
 #[test]
 fn a_cluster_is_suspended_and_resumed_while_its_spec_is_invalid() {
     let suspended = "instances: 3, suspend: true";
-    assert_eq!(stand_ins(PLAIN, suspended).map(|cluster| cluster.suspended), [true; 2]);
-    assert_eq!(stand_ins(suspended, PLAIN).map(|cluster| cluster.suspended), [false; 2]);
+    assert_eq!(last_valid_specs(PLAIN, suspended).map(|cluster| cluster.suspended), [true; 2]);
+    assert_eq!(last_valid_specs(suspended, PLAIN).map(|cluster| cluster.suspended), [false; 2]);
 }
 
 #[test]
@@ -91,19 +91,19 @@ fn a_cluster_whose_demotion_or_hibernation_is_not_carried_out_keeps_its_instance
     let mut seen = settled(at(1), "1", 1);
     seen.template.replicas = 3;
     for (before, after) in [(DEMOTE, PLAIN), ("instances: 0", PLAIN), (PLAIN, "instances: 0")] {
-        for cluster in stand_ins(before, after) {
+        for cluster in last_valid_specs(before, after) {
             assert_eq!((cluster.demoted, fit_to_cluster(&cluster, &seen).instances), (false, 3), "{before} to {after}");
         }
     }
-    assert_eq!(stand_ins(DEMOTE, DEMOTE).map(|cluster| cluster.demoted), [true; 2]);
+    assert_eq!(last_valid_specs(DEMOTE, DEMOTE).map(|cluster| cluster.demoted), [true; 2]);
 }
 
 #[test]
 fn an_upgrade_is_withdrawn_while_the_spec_is_invalid() {
-    for cluster in stand_ins(UPGRADE, "instances: 3, version: 16") {
+    for cluster in last_valid_specs(UPGRADE, "instances: 3, version: 16") {
         assert_eq!((cluster.upgrade, cluster.image.as_str()), (None, "registry/pg:16"));
     }
-    assert_eq!(stand_ins(UPGRADE, UPGRADE).map(|cluster| cluster.upgrade.is_some()), [true; 2]);
+    assert_eq!(last_valid_specs(UPGRADE, UPGRADE).map(|cluster| cluster.upgrade.is_some()), [true; 2]);
 }
 
 #[test]

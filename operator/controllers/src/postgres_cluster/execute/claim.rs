@@ -215,7 +215,7 @@ fn claimed_register(register: &Register, winner: &Winner, address: Option<IpAddr
 #[cfg(test)]
 mod tests {
     use pgherd_core::{
-        backup::lost::{BranchVerdict, decide_fate},
+        backup::lost::{BranchVerdict, classify_branch},
         cluster::{register::Term, transitions::register_sealed},
         postgres::{content::WalPoint, lsn::Lsn, timeline::TimelineId},
     };
@@ -241,7 +241,7 @@ mod tests {
             claimed_register(&sealed, &winner, None, at(1))
         };
         let register = elect(elect(held_by_0(voters(&[1, 2], 1)), 1, Lsn(0x500)), 2, Lsn(0x900));
-        assert_eq!(decide_fate(&register, TimelineId(1), Lsn(0x500)), BranchVerdict::Harmless);
+        assert_eq!(classify_branch(&register, TimelineId(1), Lsn(0x500)), BranchVerdict::Harmless);
     }
 
     #[test]

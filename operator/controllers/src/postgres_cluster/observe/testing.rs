@@ -119,7 +119,7 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         agent_version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         resume: Some(pgherd_core::agent_api::ResumeStatus::default()),
         first_timeline: None,
-        token_fate: None,
+        token_state: None,
         awaits_masking: false,
         digest: None,
     }

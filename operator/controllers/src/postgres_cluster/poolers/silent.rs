@@ -22,7 +22,7 @@ use crate::{
 /// The reason of the pod's condition, and of the Event.
 const REASON: &str = "PoolerUnreachable";
 /// No more poolers are asked about one pod.
-const WITNESSES: usize = 3;
+const CHECKERS: usize = 3;
 
 /// How far the suspicion of a pod has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ impl SilentPods {
         client: &AgentClient,
         asked: &[Asked],
     ) {
-        let witnesses = asked.iter().filter(|it| it.is_ready() && it.answer.is_ok()).take(WITNESSES);
+        let checkers = asked.iter().filter(|it| it.is_ready() && it.answer.is_ok()).take(CHECKERS);
         let silent = asked.iter().filter(|it| matches!(it.answer, Err(AgentCallError::Unreachable { .. })));
         let judge = async |silent: &Asked| {
             let uid = silent.pod.uid()?;
@@ -57,7 +57,7 @@ impl SilentPods {
             if before == Some(Suspicion::Withdrawn) || !silent.is_ready() {
                 return Some((uid, before.filter(|before| *before == Suspicion::Withdrawn)?));
             }
-            let questions = witnesses.clone().map(|witness| client.reach(&witness.address, &silent.address.pod));
+            let questions = checkers.clone().map(|checker| client.reach(&checker.address, &silent.address.pod));
             let answers: Vec<Reach> = join_all(Vec::from_iter(questions)).await.into_iter().flatten().collect();
             let after = advance(before, &answers)?;
             if after == Suspicion::Withdrawn {

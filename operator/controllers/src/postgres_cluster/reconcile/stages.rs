@@ -17,7 +17,6 @@ use crate::{
     postgres_cluster::{
         apply::{Applied, apply_resources, hibernation::end_pods},
         build::{BuildError, BuildInput, Live, Resources, build_resources},
-        chores::ChoreInput,
         decide::{
             Action, Plan,
             changes::{PlannedAction, claims::blocks_evictions},
@@ -26,8 +25,8 @@ use crate::{
         deletion::{await_discarded_cluster, take_over_register},
         effective::{Limits, fit_to_cluster},
         execute::{ExecuteError, Executed, execute},
-        give_way::{Work, give_way_to_failover},
         guard::Guard,
+        housekeeping::HousekeepingInput,
         idle::Idle,
         memory::ClusterMemory,
         observe::{Observed, observe},
@@ -37,6 +36,7 @@ use crate::{
             sample::build_sample,
         },
         validate::ValidatedCluster,
+        yielding::{Work, yield_to_failover},
     },
     telemetry::error_chain,
 };
@@ -114,8 +114,8 @@ impl ClusterReconcile<'_> {
             Ok(Some(executed)) => executed.pins.clone(),
             _ => Pins::observe(&context.stores, &cluster.namespace, &cluster.name),
         };
-        let apply = self.apply_with_chores(&plan, &observed, memory);
-        let applied = give_way_to_failover(context, &cluster.reference, Work::Objects, apply).await;
+        let apply = self.apply_with_housekeeping(&plan, &observed, memory);
+        let applied = yield_to_failover(context, &cluster.reference, Work::Objects, apply).await;
         let mut applied = applied.transpose()?.unwrap_or_else(Applied::cancelled);
         applied.note_routing(&executed);
         if let Ok(Some(executed)) = &executed {
@@ -220,12 +220,12 @@ impl ClusterReconcile<'_> {
                     stateful_set,
                     cluster.status.system_id.is_some(),
                 ),
-                ..Live::with_allowance(cluster, observed)
+                ..Live::with_exemption(cluster, observed)
             },
         })
     }
 
-    async fn apply_with_chores(
+    async fn apply_with_housekeeping(
         &self,
         plan: &Plan,
         observed: &Observed,
@@ -233,8 +233,8 @@ impl ClusterReconcile<'_> {
     ) -> Result<Applied, ReconcileError> {
         let Self { context, object, cluster, now, .. } = *self;
         let (mut applied, follows_spec) = self.apply(plan, observed, memory).await?;
-        let input = ChoreInput { context, object, cluster, observed, silences: &memory.decide, now };
-        memory.chores.run(input, follows_spec, &mut applied).await;
+        let input = HousekeepingInput { context, object, cluster, observed, silences: &memory.decide, now };
+        memory.housekeeping.run(input, follows_spec, &mut applied).await;
         Ok(applied)
     }
 

@@ -37,7 +37,7 @@ pub struct CertificatesReport {
     /// Sorted by Secret and key.
     pub used: Vec<UsedCertificate>,
     /// The certificate of `spec.tls.secretRef` has expired or is about to, and pgherd's own stands in.
-    pub has_stand_in: bool,
+    pub has_fallback: bool,
     /// Why a certificate of the user's can't be used, while the one before it still serves.
     pub unused_renewals: Vec<String>,
     /// The last replacement of the CA, with a reason while it is under way.
@@ -150,7 +150,7 @@ impl Secrets<'_> {
         };
         match verdict {
             Verdict::Presented => found.presents_given = true,
-            Verdict::Expired => found.report.has_stand_in = true,
+            Verdict::Expired => found.report.has_fallback = true,
             Verdict::BadRenewal(why) => {
                 found.report.unused_renewals.push(explain(why, "keep the certificate that they have"));
                 return Ok(server);

@@ -12,7 +12,7 @@ use crate::{
     postgres_cluster::tls::expiry::UsedCertificate,
 };
 
-const STAND_IN: &str = "until the certificate of spec.tls.secretRef is renewed, the instances present pgherd's own, which clients that trust only your CA refuse";
+const FALLBACK: &str = "until the certificate of spec.tls.secretRef is renewed, the instances present pgherd's own, which clients that trust only your CA refuse";
 
 pub(super) fn list_certificates(input: &StatusInput<'_>) -> Vec<CertificateStatus> {
     let describe = |used: &UsedCertificate| CertificateStatus {
@@ -27,7 +27,7 @@ pub(super) fn list_certificates(input: &StatusInput<'_>) -> Vec<CertificateStatu
 pub(super) fn certificates_current(input: &StatusInput<'_>) -> Option<Draft> {
     let (report, now) = (&input.secrets.certificates, input.now.wall);
     let ending: Vec<&UsedCertificate> = report.used.iter().filter(|used| used.validity.ends_soon(now)).collect();
-    let reason = if report.has_stand_in || ending.iter().any(|used| used.validity.until < now) {
+    let reason = if report.has_fallback || ending.iter().any(|used| used.validity.until < now) {
         Reason::CertificateExpired
     } else if let Some((_, Some(reason))) = report.replacement
         && ending.is_empty()
@@ -45,7 +45,7 @@ pub(super) fn certificates_current(input: &StatusInput<'_>) -> Option<Draft> {
     };
     let mut texts = report.unused_renewals.clone();
     texts.extend(ending.into_iter().map(describe));
-    texts.extend(report.has_stand_in.then(|| STAND_IN.to_owned()));
+    texts.extend(report.has_fallback.then(|| FALLBACK.to_owned()));
     texts.extend(report.replacement.iter().filter_map(|(status, _)| status.message.clone()));
     (!texts.is_empty()).then(|| Draft::new(CERTIFICATES_CURRENT, Status::False, reason, texts.join("; ")))
 }

@@ -82,9 +82,9 @@ fn find_tail<'a>(input: &'a StatusInput<'_>, record: &LastFailover) -> Option<&'
 }
 
 /// After an election that could not rule out a loss, this figure is the loss. WAL without a commit is none. Only agents that report a
-/// custody have looked for commits.
+/// the tail's storage have looked for commits.
 fn measure_loss(record: &LastFailover, tail: &DivergentTail) -> i64 {
-    let is_harmless = record.possible_loss_bytes > 0 && tail.lost.is_none() && tail.custody.is_some();
+    let is_harmless = record.possible_loss_bytes > 0 && tail.lost.is_none() && tail.stored_in.is_some();
     if is_harmless { 0 } else { i64::try_from(tail.to_lsn.bytes_since(tail.from_lsn)).unwrap_or(i64::MAX) }
 }
 

@@ -23,7 +23,8 @@ use crate::{
 pub(super) fn build_preference(input: &StatusInput<'_>) -> Option<PreferenceStatus> {
     let cluster = input.cluster;
     // An invalid `spec.primary` must not erase the record.
-    let published = cluster.status.preference.clone().filter(|_| cluster.preference.is_some() || cluster.is_stand_in);
+    let published =
+        cluster.status.preference.clone().filter(|_| cluster.preference.is_some() || cluster.is_last_valid_spec);
     let record = input.plan.changes.place.as_ref().map(|place| place.record.clone()).or(published)?;
     // A cluster may wake with another primary, and that is no failure of a node.
     Some(PreferenceStatus { node: record.node.filter(|_| cluster.instances > 0), ..record })
@@ -83,7 +84,7 @@ fn describe_wait(input: &StatusInput<'_>, target: &Candidate, blocker: &ReturnBl
             format!("it returns when pgherd has seen {pod} stream for {wait:#} without a break{cause}")
         }
         ReturnBlocker::Unfit(why) => format!("it can't return to {pod} yet: {why}"),
-        ReturnBlocker::OtherChange if input.cluster.is_stand_in => {
+        ReturnBlocker::OtherChange if input.cluster.is_last_valid_spec => {
             format!("it returns to {pod} when the spec is valid")
         }
         ReturnBlocker::OtherChange => {

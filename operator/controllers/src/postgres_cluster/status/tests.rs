@@ -1,9 +1,9 @@
 //! Statuses over reconciles made by hand.
 
-mod allowance;
 mod archiving;
 mod certificates;
 mod empty_start;
+mod exemption;
 mod failovers;
 mod health;
 mod lost_commits;
@@ -610,7 +610,7 @@ fn what_the_old_primary_had_of_its_own_is_added_to_the_record_and_stays() {
         error: None,
         lost: None,
         is_archived: false,
-        custody: None,
+        stored_in: None,
     });
     setup.observed.pods[2] = pod(2, Some("replica"), Some(came_back));
     let status = setup.next();

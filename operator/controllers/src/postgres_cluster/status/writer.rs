@@ -21,7 +21,7 @@ use crate::{
     kubernetes::client::StatusGuard,
     postgres_cluster::{
         events::{decide_events, log_pause},
-        give_way::{Work, give_way_to_failover, is_crowded},
+        yielding::{Work, is_crowded, yield_to_failover},
     },
     telemetry::error_chain,
 };
@@ -133,7 +133,7 @@ impl StatusWriter {
     /// False if the write goes on.
     async fn wait(&mut self, context: &Context, cluster: &PostgresCluster) -> Result<bool, StatusError> {
         let Some(running) = &mut self.running else { return Ok(true) };
-        let ended = give_way_to_failover(context, &cluster.object_ref(&()), Work::Background, running).await;
+        let ended = yield_to_failover(context, &cluster.object_ref(&()), Work::Background, running).await;
         ended.map_or(Ok(false), |outcome| self.finish(outcome).map(|()| true))
     }
 

@@ -176,7 +176,7 @@ pub struct ValidatedCluster {
     /// That is not as the user wrote it, but as it was before a rollout that stopped.
     pub is_put_back: bool,
     /// The user's spec is invalid, and this one stands in for it. It is not applied, and begins no restore, upgrade or demotion.
-    pub is_stand_in: bool,
+    pub is_last_valid_spec: bool,
     /// Why `instances` is more than the spec asks for.
     pub instances_kept: Option<InstancesKept>,
     /// Where `spec.migration` wants the writes; none without it.

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::InstanceStatus;
 use crate::{
     backup::lost::LostBranch,
-    cluster::removal::commits::Custody,
+    cluster::removal::commits::TailStorage,
     postgres::{lsn::Lsn, timeline::TimelineId},
 };
 
@@ -32,8 +32,8 @@ pub struct DivergentTail {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_archived: bool,
     /// The safest place that has all of this WAL. None if nobody needs it and it was not saved.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub custody: Option<Custody>,
+    #[serde(rename = "custody", default, skip_serializing_if = "Option::is_none")]
+    pub stored_in: Option<TailStorage>,
 }
 
 impl InstanceStatus {

@@ -51,7 +51,7 @@ impl Ballot<'_> {
             return "not a registered voter: it may miss acknowledged commits".to_owned();
         }
         let Some(winner) = winner else {
-            let shortfall = self.witnesses.find_shortfall(report);
+            let shortfall = self.evidence.find_shortfall(report);
             let why = match self.needs_all_of_holder && !self.is_complete(report) {
                 true => "it may lack commits of the former primary",
                 false => "answered and could become primary",

@@ -1,7 +1,7 @@
 //! Whether the volumes of an instance may go (I7, I11). They go when the operator deletes their claims. They also go when a pod ends whose
 //! claim somebody else has deleted: Kubernetes keeps such a claim only for as long as the pod exists.
 
-use super::{Lineage, RemovalError, commits::Custody, decide_removal};
+use super::{Lineage, RemovalError, commits::TailStorage, decide_removal};
 use crate::{
     agent_api::{InstanceStatus, VolumeContent},
     cluster::view::ClusterView,
@@ -66,8 +66,8 @@ fn validate_content(view: &ClusterView<'_>, pod: &str) -> Result<(), RemovalErro
         return Err(RemovalError::KeptFolder(folder.clone()));
     }
     if let Some(tail) = status.divergent_tails().find(|tail| tail.is_only_on_volume()) {
-        return Err(match &tail.custody {
-            Some(Custody::Copy { folder }) => RemovalError::KeptFolder(folder.clone()),
+        return Err(match &tail.stored_in {
+            Some(TailStorage::Copy { folder }) => RemovalError::KeptFolder(folder.clone()),
             _ => RemovalError::Unsaved,
         });
     }
@@ -156,14 +156,14 @@ mod tests {
 
     #[test]
     fn a_volume_that_may_have_the_last_copy_of_a_commit_goes_only_on_request() {
-        let decide = |proven_terms: &[u64], term: u64, custody: Value| {
+        let decide = |proven_terms: &[u64], term: u64, stored_in: Value| {
             let proofs: Vec<Value> =
                 proven_terms.iter().map(|term| json!({"term": term, "timeline": 1, "lsn": "0/1"})).collect();
             let register = json!({"term": 3, "sealTerm": 3, "holder": {"pod": "c-0", "podUid": "u"}, "systemId": "7",
                 "provenEnds": proofs});
             let register: Register = serde_json::from_value(register).unwrap();
             let lost = json!({"timeline": 1, "fromLsn": "0/1", "toLsn": "0/2", "foundAt": "2026-12-01T10:00:00Z", "fate": "lost"});
-            let tail = json!({"timeline": 1, "fromLsn": "0/1", "toLsn": "0/2", "lost": lost, "custody": custody});
+            let tail = json!({"timeline": 1, "fromLsn": "0/1", "toLsn": "0/2", "lost": lost, "custody": stored_in});
             let own = json!({"pod": "c-1", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Failed", "postgresUp": false,
                 "isPrimary": false, "term": term, "sealedTerm": term, "systemId": "7", "content": "data", "earlierDivergent": [tail],
                 "agentVersion": "0.11.0"});

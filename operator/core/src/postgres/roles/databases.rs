@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::record::Witness;
+use super::record::RecordAuthor;
 
 /// What declares a database.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,8 +22,8 @@ pub enum Declarer {
     },
 }
 
-impl From<&Witness> for Declarer {
-    fn from(Witness { cluster, declarer, .. }: &Witness) -> Self {
+impl From<&RecordAuthor> for Declarer {
+    fn from(RecordAuthor { cluster, declarer, .. }: &RecordAuthor) -> Self {
         if cluster == declarer { Self::Spec } else { Self::Role { cluster: cluster.clone(), uid: declarer.clone() } }
     }
 }

@@ -50,8 +50,8 @@ pub struct RolesRequest {
     #[serde(skip_serializing_if = "tenants::Claims::is_empty")]
     pub claimed: tenants::Claims,
     /// Who declares `roles`. Without it, nothing is recorded, and so nothing is seen to leave a declaration.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub witness: Option<record::Witness>,
+    #[serde(rename = "witness", skip_serializing_if = "Option::is_none")]
+    pub author: Option<record::RecordAuthor>,
 }
 
 /// The answer to [`RolesRequest`]: what could not be done, by the role's name. A role that is not named is as it should be.

@@ -1,6 +1,6 @@
 //! What pgherd remembers of a role's declaration, and what it therefore revokes. Pure: the agent keeps the record in the catalog.
 //!
-//! The record travels with the data into copies, whose manifests may declare less. So it names its [`Witness`], and only that witness
+//! The record travels with the data into copies, whose manifests may declare less. So it names its [`RecordAuthor`], and only that author
 //! can see a right leave the declaration. A later release may add fields, but must not change these.
 
 #[cfg(test)]
@@ -18,7 +18,7 @@ const LOGIN: &str = "LOGIN";
 /// Who applies a declaration, and to which data.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Witness {
+pub struct RecordAuthor {
     /// The UID of the PostgresCluster.
     pub cluster: String,
     /// The UID of the object that declares the role, which is that cluster or a PostgresRole.
@@ -61,7 +61,7 @@ impl Right {
 /// Where a right that a role has comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Origin {
-    /// The record's witness has applied it.
+    /// The record's author has applied it.
     Declared,
     /// It is declared, but the role had it before.
     ByHand,
@@ -98,7 +98,7 @@ impl From<Access> for Level {
 pub struct AccessRecord {
     /// What any declaration has given, and none has taken back.
     pub given: Level,
-    /// What the record's witness has declared, and not yet taken back.
+    /// What the record's author has declared, and not yet taken back.
     pub seen: Level,
     /// The OIDs of the database's owners, whose default privileges were changed.
     pub owners: BTreeSet<u32>,
@@ -107,7 +107,7 @@ pub struct AccessRecord {
 }
 
 impl AccessRecord {
-    /// Notes the level before it is granted. `ReadOnly` says that the role must not write, so it also ends another witness's `ReadWrite`.
+    /// Notes the level before it is granted. `ReadOnly` says that the role must not write, so it also ends another author's `ReadWrite`.
     pub fn declare(&mut self, level: Level) {
         self.given = self.given.max(level);
         self.seen = if level >= Level::ReadOnly { self.given } else { self.seen.max(level) };
@@ -127,7 +127,8 @@ impl AccessRecord {
 #[serde(rename_all = "camelCase", default)]
 pub struct RoleRecord {
     /// Who has applied the role's declaration last.
-    pub witness: Witness,
+    #[serde(rename = "witness")]
+    pub author: RecordAuthor,
     /// The attributes and memberships that are declared, or were once.
     pub rights: Vec<(Right, Origin)>,
     /// By the database's name.
@@ -145,8 +146,8 @@ impl RoleRecord {
     }
 
     /// Notes a declaration before it is applied. `held` are the rights that the role has now.
-    pub fn declare(&mut self, witness: &Witness, role: &WantedRole, held: &BTreeSet<Right>) {
-        self.hand_over(witness);
+    pub fn declare(&mut self, author: &RecordAuthor, role: &WantedRole, held: &BTreeSet<Right>) {
+        self.hand_over(author);
         self.logs_in_by_default |= role.attributes.login == Some(false);
         let mut rights: BTreeMap<Right, Origin> = self.rights.drain(..).filter(|it| held.contains(&it.0)).collect();
         for right in list_declared(role) {
@@ -159,11 +160,11 @@ impl RoleRecord {
         self.rights = rights.into_iter().collect();
     }
 
-    fn hand_over(&mut self, witness: &Witness) {
-        if self.witness == *witness {
+    fn hand_over(&mut self, author: &RecordAuthor) {
+        if self.author == *author {
             return;
         }
-        let former = if self.witness.cluster == witness.cluster { Origin::Leftover } else { Origin::Inherited };
+        let former = if self.author.cluster == author.cluster { Origin::Leftover } else { Origin::Inherited };
         for (_, origin) in &mut self.rights {
             if matches!(origin, Origin::Declared | Origin::Leftover) {
                 *origin = former;
@@ -172,10 +173,10 @@ impl RoleRecord {
         for access in self.access.values_mut() {
             access.seen = Level::Nothing;
         }
-        self.witness = witness.clone();
+        self.author = author.clone();
     }
 
-    /// Takes out the rights that the witness has seen leave the declaration.
+    /// Takes out the rights that the author has seen leave the declaration.
     pub fn take_removed(&mut self, role: &WantedRole) -> Vec<(Right, Origin)> {
         let declared = list_declared(role);
         let is_removed = |(right, origin): &mut (Right, Origin)| {
@@ -184,7 +185,7 @@ impl RoleRecord {
         self.rights.extract_if(.., is_removed).collect()
     }
 
-    /// The databases that the witness has seen leave the declaration.
+    /// The databases that the author has seen leave the declaration.
     #[must_use]
     pub fn list_removed_databases(&self, role: &WantedRole) -> Vec<String> {
         let is_declared = |name: &str| role.list_databases().any(|database| database.name == name);
@@ -195,10 +196,16 @@ impl RoleRecord {
     /// Says which of the role's `special` rights have outlasted their declaration in the cluster of `spec`. `is_in_spec` says whether
     /// `spec.roles` has the role.
     #[must_use]
-    pub fn explain_remains(&self, role: &str, special: &[Right], spec: &Witness, is_in_spec: bool) -> Option<String> {
+    pub fn explain_remains(
+        &self,
+        role: &str,
+        special: &[Right],
+        spec: &RecordAuthor,
+        is_in_spec: bool,
+    ) -> Option<String> {
         let remains = |right: &&Right| !is_in_spec || self.rights.contains(&((*right).clone(), Origin::Leftover));
         let rights: Vec<&Right> = special.iter().filter(remains).collect();
-        if self.witness.cluster != spec.cluster || rights.is_empty() {
+        if self.author.cluster != spec.cluster || rights.is_empty() {
             return None;
         }
         let names = rights.iter().map(|right| right.describe()).collect::<Vec<_>>().join(" and ");

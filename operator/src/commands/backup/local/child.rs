@@ -69,7 +69,7 @@ async fn perform(task: LocalBackupTask) -> BackupOutcome {
 }
 
 fn build_options(task: LocalBackupTask) -> Result<BackupOptions, pgherd_core::backup::compression::LevelError> {
-    let LocalBackupTask { request, data, socket_dir, port, user, allowance } = task;
+    let LocalBackupTask { request, data, socket_dir, port, user, transfer_budget } = task;
     let connect = ConnectOptions {
         server_name: socket_dir.clone(),
         host: socket_dir,
@@ -89,7 +89,7 @@ fn build_options(task: LocalBackupTask) -> Result<BackupOptions, pgherd_core::ba
     options.made_by = request.made_by;
     options.keeps_all_wal = request.keeps_all_wal;
     options.local = Some(LocalOptions { data: data.into(), readers: DEFAULT_READERS });
-    options.fit(allowance, Beside::Server);
+    options.fit(transfer_budget, Beside::Server);
     Ok(options)
 }
 

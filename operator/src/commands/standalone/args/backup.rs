@@ -6,7 +6,7 @@ use clap::Args;
 use pgherd_backup::{
     create::{BackupOptions, IncrementalOptions},
     local::{DEFAULT_READERS, LocalOptions, find_socket},
-    memory::observe_allowance,
+    memory::observe_transfer_budget,
     replication::{
         ConnectOptions,
         tls::{PostgresTls, ServerCheck},
@@ -120,7 +120,7 @@ impl BackupArgs {
     pub fn fit(&self, options: &mut BackupOptions) {
         let parallelism = self.concurrency.map(|parts| u32::try_from(parts).unwrap_or(u32::MAX));
         let beside = if self.local.is_some() { Beside::Server } else { Beside::Nobody };
-        options.fit(observe_allowance(parallelism), beside);
+        options.fit(observe_transfer_budget(parallelism), beside);
         options.concurrency = self.concurrency.unwrap_or(options.concurrency);
     }
 

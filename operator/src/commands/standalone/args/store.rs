@@ -40,7 +40,7 @@ const NICENESS: i32 = 19;
 
 impl StoreArgs {
     /// In an instance, lets PostgreSQL go first. Only threads that start later inherit the priority.
-    pub(crate) fn give_way(&self) -> rustix::io::Result<()> {
+    pub(crate) fn lower_priority(&self) -> rustix::io::Result<()> {
         if self.instance { rustix::process::setpriority_process(None, NICENESS) } else { Ok(()) }
     }
 

@@ -119,7 +119,7 @@ async fn run_in_batches(session: &Session, statements: &[String]) -> Result<(), 
     Ok(())
 }
 
-/// Autovacuum can work on a large table for hours, and gives way only to a statement that has waited for `deadlock_timeout`. So that
+/// Autovacuum can work on a large table for hours, and yields only to a statement that has waited for `deadlock_timeout`. So that
 /// time is added to `wait`, within the session's time limit. Only a superuser may shorten it.
 fn render_lock_timeout(wait: Duration) -> String {
     format!(

@@ -52,8 +52,8 @@ pub fn build_relay_policy(
 mod tests {
     use super::*;
     use crate::postgres_cluster::{
-        allowance::Ingress,
         build::network_policy::{build_network_policy, pods_with},
+        exemption::Ingress,
         test_support::validated,
     };
 

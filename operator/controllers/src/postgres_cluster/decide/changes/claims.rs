@@ -34,7 +34,11 @@ pub fn find_kept(cluster: &ValidatedCluster, observed: &Observed, pod: &str) -> 
 
 /// Why this pod must not end now.
 #[must_use]
-pub fn find_indispensable(cluster: &ValidatedCluster, observed: &Observed, pod: &ObservedPod) -> Option<RemovalError> {
+pub fn find_unsafe_to_delete(
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+    pod: &ObservedPod,
+) -> Option<RemovalError> {
     find_kept(cluster, observed, &pod.name).filter(|_| pod.has_deleted_claim())
 }
 
@@ -47,7 +51,7 @@ pub fn find_deleted_primary(observed: &Observed) -> Option<&ObservedPod> {
 /// Whether no pod may be evicted, because one of them holds data that no lasting volume has.
 #[must_use]
 pub fn blocks_evictions(cluster: &ValidatedCluster, observed: &Observed) -> bool {
-    observed.pods.iter().any(|pod| !pod.terminating && find_indispensable(cluster, observed, pod).is_some())
+    observed.pods.iter().any(|pod| !pod.terminating && find_unsafe_to_delete(cluster, observed, pod).is_some())
 }
 
 /// Why a hibernation or a scale-down must wait, and how many instances run. It would delete needed data, or stop the only lasting copies.
@@ -58,7 +62,7 @@ pub fn find_claim_in_the_way(cluster: &ValidatedCluster, observed: &Observed) ->
     let why = match find_deleted_primary(observed) {
         Some(primary) => format!("a volume claim of {}, the primary, is being deleted", primary.name),
         None => ending.find_map(|pod| {
-            let why = find_indispensable(cluster, observed, pod)?;
+            let why = find_unsafe_to_delete(cluster, observed, pod)?;
             Some(format!("a volume claim of {} is being deleted, and {why}", pod.name))
         })?,
     };

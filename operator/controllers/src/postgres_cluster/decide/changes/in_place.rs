@@ -15,7 +15,7 @@ use crate::postgres_cluster::decide::voters::fit_to_followers;
 /// While the primary stops, the register is looked at this often, in milliseconds.
 pub(super) const STOPPING_MS: u64 = 200;
 
-/// Why a stand-in for an invalid spec begins neither of the two.
+/// Why neither of the two begins while the user's spec is invalid.
 pub(super) const AWAITS_VALID_SPEC: &str = "it begins once the spec is valid: see the condition Stalled";
 
 /// How far a restore in place or a major upgrade is. Each of the two statuses has its own words for this.

@@ -179,5 +179,5 @@ fn list_candidates(
 pub(super) fn is_busy(input: &PlanInput<'_>, changes: &PlannedChanges) -> bool {
     let cluster = input.cluster;
     let rolls = changes.rollout.as_ref().is_some_and(|rollout| rollout.phase != RolloutPhase::Completed);
-    rolls || changes.turn.running.is_some() || cluster.is_stand_in || cluster.requests.rebuild.is_some()
+    rolls || changes.turn.running.is_some() || cluster.is_last_valid_spec || cluster.requests.rebuild.is_some()
 }

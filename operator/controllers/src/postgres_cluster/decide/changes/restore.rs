@@ -48,8 +48,8 @@ pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> 
         is_marked(&request.id) || !list_used(input.cluster, input.view).contains(&request.id)
     };
     let request = input.cluster.restore.as_ref().filter(is_open);
-    // A restore begins only on an instance's answer, so a stand-in for an invalid spec takes none.
-    let may_begin = !input.cluster.is_stand_in;
+    // A restore begins only on an instance's answer, so none is taken while the user's spec is invalid.
+    let may_begin = !input.cluster.is_last_valid_spec;
     let size = find_restore_size(input.cluster, &memory.changes, input.now);
     let has_grown = size.is_some() && input.observed.capacities.values().min() >= size.as_ref();
     let may_answer = may_begin && !has_grown;

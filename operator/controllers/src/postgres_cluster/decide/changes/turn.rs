@@ -63,7 +63,7 @@ fn stage_of_restore(cluster: &ValidatedCluster, register: &Register) -> Option<S
         _ if register.list_used_restores().contains(id) => None,
         Some(RestorePhase::Completed | RestorePhase::Ignored) => None,
         Some(RestorePhase::Refused) => Some(Stage::Held),
-        _ if cluster.is_stand_in => Some(Stage::Held),
+        _ if cluster.is_last_valid_spec => Some(Stage::Held),
         _ => Some(Stage::Asked),
     }
 }

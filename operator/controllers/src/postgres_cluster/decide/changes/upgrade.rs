@@ -21,7 +21,7 @@ use pgherd_crds::{
 use self::status::{describe, new_status};
 use super::{
     Action, Answer, ChangeKind, Memory, Plan, PlanInput, PlannedAction, PodRestart, Request,
-    claims::find_indispensable,
+    claims::find_unsafe_to_delete,
     in_place::{AWAITS_VALID_SPEC, Question, STOPPING_MS, plan_step},
 };
 use crate::postgres_cluster::{
@@ -124,7 +124,7 @@ fn restart_former(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let kept = register.kept().map(|kept| kept.pod.as_str());
     let is_left = |pod: &&ObservedPod| {
         let is_former = pod.has_former_data(register) && kept != Some(pod.name.as_str());
-        let may_end = find_indispensable(input.cluster, input.observed, pod).is_none();
+        let may_end = find_unsafe_to_delete(input.cluster, input.observed, pod).is_none();
         is_former && !pod.terminating && !pod.images.contains(&image) && may_end
     };
     let left = input.observed.pods.iter().find(is_left).filter(|_| input.observed.template.images.contains(&image));
@@ -186,7 +186,7 @@ fn find_hold(input: &PlanInput<'_>, pending: &PendingUpgrade, waiting: Option<St
         return Some(UpgradeStatus { generation, image, ..failed.clone() });
     }
     let waits = |why: String| Some(new_status(input, pending.version, UpgradePhase::Pending, Some(why)));
-    if input.cluster.is_stand_in {
+    if input.cluster.is_last_valid_spec {
         return waits(AWAITS_VALID_SPEC.to_owned());
     }
     if let Some(why) = waiting {

@@ -188,8 +188,8 @@ fn a_demoted_cluster_serves_until_its_archive_has_caught_up() {
 
 #[test]
 fn a_demotion_does_not_begin_while_the_spec_is_invalid() {
-    let begins = |is_stand_in| {
-        let cluster = ValidatedCluster { is_stand_in, ..demoted() };
+    let begins = |is_last_valid_spec| {
+        let cluster = ValidatedCluster { is_last_valid_spec, ..demoted() };
         plan(&cluster, &serving(|_| ()), &mut Memory::default()).action != Action::Nothing
     };
     assert_eq!([false, true].map(begins), [true, false]);

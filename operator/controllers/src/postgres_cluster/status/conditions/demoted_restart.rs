@@ -1,12 +1,12 @@
 //! The condition `SoleWriter`: a demoted cluster serves again, and only the user can know that its standby does not serve too.
 
-use pgherd_core::agent_api::TokenFate;
+use pgherd_core::agent_api::TokenState;
 use pgherd_crds::{Reason, v1alpha1::conditions::SOLE_WRITER};
 
 use super::{Draft, StatusInput};
 use crate::{
     condition::Status,
-    postgres_cluster::decide::demoted_restart::{DemotedRestart, list_fates},
+    postgres_cluster::decide::demoted_restart::{DemotedRestart, list_token_states},
 };
 
 /// Only there until the user has dismissed it.
@@ -21,7 +21,7 @@ pub(super) fn sole_writer(input: &StatusInput<'_>) -> Option<Draft> {
     };
     let mut message =
         format!("this cluster was demoted, and has started again. {risk}, annotate {}", restart.name_annotation());
-    if let Some(TokenFate::Unknown(why)) = list_fates(input.observed).next() {
+    if let Some(TokenState::Unknown(why)) = list_token_states(input.observed).next() {
         message.push_str(&format!(". The token could not be taken back in the archive: {why}"));
     }
     Some(Draft::new(SOLE_WRITER, Status::False, Reason::RetirementUndone, message))

@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     backup::lost::{BranchVerdict, LostBranch, find_dismissed},
-    cluster::removal::commits::{Custody, Whereabouts},
+    cluster::removal::commits::{TailStorage, Whereabouts},
 };
 use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::HISTORY_COMPLETE};
 
@@ -31,8 +31,8 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
     let look = input.holder_status().and_then(|status| status.archive.look.as_ref());
     let of_instances = input.observed.pods.iter().flat_map(|pod| {
         pod.status().into_iter().flat_map(|status| status.divergent_tails()).filter_map(|tail| {
-            let place = match tail.custody {
-                Some(Custody::DataDirectory) => Place::DataDirectoryOf(&pod.name),
+            let place = match tail.stored_in {
+                Some(TailStorage::DataDirectory) => Place::DataDirectoryOf(&pod.name),
                 _ if tail.locate_commits() == Whereabouts::Destroyed => Place::DestroyedOn(&pod.name),
                 _ if tail.is_archived => Place::Archive,
                 _ => Place::SavedBy(&pod.name),
@@ -46,7 +46,7 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
         find_dismissed(findings.iter().map(|(branch, _)| *branch), input.cluster.requests.dismissal.as_deref());
     findings.retain(|(branch, place)| match place {
         // The report lasts as long as the data directory, whose agent carries out the dismissal.
-        Place::DataDirectoryOf(_) => branch.fate == BranchVerdict::Lost,
+        Place::DataDirectoryOf(_) => branch.classification == BranchVerdict::Lost,
         Place::Archive | Place::SavedBy(_) | Place::DestroyedOn(_) => {
             branch.is_kept(input.now.wall) && Some(branch.found_at) > dismissed
         }

@@ -6,17 +6,17 @@ use super::{Draft, StatusInput};
 use crate::{
     condition::Status,
     postgres_cluster::{
-        allowance::{Ingress, decide_allowance},
         build::network_policy::others::{ClientPort, OthersAdmit, find_admitted},
+        exemption::{Ingress, decide_exemption},
         validate::Admitted,
     },
 };
 
 /// Only there while it is False. A list in the spec is a choice, even if it is empty.
 pub(super) fn clients_chosen(input: &StatusInput<'_>) -> Option<Draft> {
-    let (cluster, facts) = (input.cluster, &input.observed.allowance);
+    let (cluster, facts) = (input.cluster, &input.observed.exemption);
     let settings = cluster.network_policy.as_ref().filter(|_| cluster.instances > 0)?;
-    let ingress = decide_allowance(cluster, facts).ingress;
+    let ingress = decide_exemption(cluster, facts).ingress;
     let postgres = (ClientPort::Postgres, &settings.clients, "PostgreSQL", "spec.networkPolicy.clients");
     let metrics = (ClientPort::Metrics, &settings.metrics_clients, "the metrics", "spec.networkPolicy.metricsClients");
     let is_amiss = |port| match find_admitted(cluster, &facts.neighbours, port) {

@@ -14,8 +14,8 @@ use super::{Draft, StatusInput, Why, name_some};
 use crate::{
     condition::Status,
     postgres_cluster::{
-        allowance::{ModeVerdict, POOLER_FLAW, decide_mode},
         build::pooler::pooler_name,
+        exemption::{ModeVerdict, POOLER_FLAW, decide_mode},
         validate::ValidatedPooler,
     },
 };

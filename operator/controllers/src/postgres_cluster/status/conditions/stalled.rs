@@ -2,7 +2,7 @@
 
 use pgherd_core::{
     agent_api::{DivergentTail, Phase, SlowPart, VolumeContent, VolumeFault},
-    cluster::removal::commits::Custody,
+    cluster::removal::commits::TailStorage,
 };
 use pgherd_crds::{
     Reason,
@@ -55,8 +55,9 @@ pub(super) fn find_stall(input: &StatusInput<'_>) -> Option<Why> {
         let of_pod = pod.problem.as_ref().filter(|problem| PERMANENT.contains(&problem.reason));
         match (failed, of_pod) {
             (Some(status), _) => {
-                let is_held =
-                    |tail: &DivergentTail| tail.is_only_on_volume() && tail.custody == Some(Custody::DataDirectory);
+                let is_held = |tail: &DivergentTail| {
+                    tail.is_only_on_volume() && tail.stored_in == Some(TailStorage::DataDirectory)
+                };
                 let reason = if has_foreign_data(input, pod) {
                     Reason::ForeignData
                 } else if status.divergent_tails().any(is_held)

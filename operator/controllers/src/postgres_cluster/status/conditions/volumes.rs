@@ -10,7 +10,7 @@ use super::{Draft, StatusInput};
 use crate::{
     condition::Status,
     postgres_cluster::{
-        decide::changes::claims::{find_indispensable, name_way_out},
+        decide::changes::claims::{find_unsafe_to_delete, name_way_out},
         observe::ObservedPod,
     },
 };
@@ -86,7 +86,8 @@ fn advise_on_primary(input: &StatusInput<'_>, primary: &ObservedPod) -> String {
 }
 
 fn advise_on_replicas(input: &StatusInput<'_>, pods: &[&ObservedPod]) -> String {
-    let needed = pods.iter().find_map(|pod| Some((&pod.name, find_indispensable(input.cluster, input.observed, pod)?)));
+    let needed =
+        pods.iter().find_map(|pod| Some((&pod.name, find_unsafe_to_delete(input.cluster, input.observed, pod)?)));
     match needed {
         Some((pod, why)) => format!(
             "Do not delete the pod {pod}: {why}. Its restart, hibernation and evictions wait{}",

@@ -20,7 +20,7 @@ fn lost_commits_are_shown_with_the_command_that_opens_them_until_they_are_dismis
         system_id: None,
         shared_after: None,
         found_at,
-        fate: BranchVerdict::Lost,
+        classification: BranchVerdict::Lost,
     };
     let look = ArchiveScan { lost: vec![branch], ..ArchiveScan::default() };
     setup.observed.pods[0].answer.as_mut().unwrap().archive.look = Some(look);
@@ -52,13 +52,13 @@ fn a_data_directory_with_unsaved_commits_is_reported_until_its_agent_has_let_it_
     assert!(message.contains("shop-1 keeps its old data directory"), "{message}");
     assert!(message.ends_with(&format!("dismiss-lost-commits={found_at}")), "{message}");
     let held = &mut setup.observed.pods[1].answer.as_mut().unwrap().earlier_divergent[0];
-    held.lost.as_mut().unwrap().fate = BranchVerdict::Dismissed;
+    held.lost.as_mut().unwrap().classification = BranchVerdict::Dismissed;
     assert_eq!(setup.next().attention, None);
 }
 
 #[test]
 fn commits_that_no_copy_can_open_are_not_offered() {
-    for (end, custody, expected) in [
+    for (end, stored_in, expected) in [
         (
             "0/200",
             serde_json::json!({"copy": {"folder": "divergent-wal"}}),
@@ -70,7 +70,7 @@ fn commits_that_no_copy_can_open_are_not_offered() {
         let mut tail = serde_json::json!({"timeline": 1, "fromLsn": "0/100", "toLsn": end});
         tail["lost"] = tail.clone();
         (tail["lost"]["fate"], tail["lost"]["foundAt"]) = ("lost".into(), at(0).wall.to_string().into());
-        tail["custody"] = custody;
+        tail["custody"] = stored_in;
         setup.observed.pods[1].answer.as_mut().unwrap().divergent = serde_json::from_value(tail).unwrap();
         let message = condition(&setup.next(), "HistoryComplete").message.clone();
         assert!(message.contains(expected) && !message.contains("pgherd restore"), "{message}");

@@ -48,9 +48,9 @@ fn the_record_outlasts_a_reconcile_without_a_decision_but_not_the_field() {
     assert!(record.is_some());
     setup.plan = Plan::default();
     assert_eq!(setup.next().preference, record);
-    (setup.cluster.preference, setup.cluster.is_stand_in) = (None, true);
+    (setup.cluster.preference, setup.cluster.is_last_valid_spec) = (None, true);
     assert_eq!(setup.next().preference, record);
-    setup.cluster.is_stand_in = false;
+    setup.cluster.is_last_valid_spec = false;
     assert_eq!(setup.next().preference, None);
 }
 

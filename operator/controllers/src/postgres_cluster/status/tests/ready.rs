@@ -125,8 +125,8 @@ fn a_pgbouncer_with_the_known_flaw_is_named_only_in_mode_transaction_and_the_clu
     {
         let spec = format!("{{instances: 3, storage: {{size: 10Gi}}, pooler: {{mode: {mode}}}}}");
         let mut setup = StatusSetup::new(&spec, settled(at(1), "1", 1));
-        setup.observed.allowance.has_stateful_set = true;
-        setup.observed.allowance.pooling_transactions = [PoolerTarget::Primary].into();
+        setup.observed.exemption.has_stateful_set = true;
+        setup.observed.exemption.pooling_transactions = [PoolerTarget::Primary].into();
         *setup.pooler() =
             ObservedPooler { serves: true, versions: [version.to_owned()].into(), ..ObservedPooler::default() };
         setup.next();

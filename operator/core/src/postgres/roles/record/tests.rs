@@ -23,7 +23,7 @@ fn a_login_is_revoked_only_from_a_role_that_somebody_else_had_locked() {
         for login in declarations.iter().copied() {
             let role = WantedRole { attributes: RoleAttributes { login, ..Default::default() }, ..Default::default() };
             let held = has_login.then(|| Right::Attribute(LOGIN.to_owned())).into_iter().collect();
-            record.declare(&Witness::default(), &role, &held);
+            record.declare(&RecordAuthor::default(), &role, &held);
             has_login = login.unwrap_or(has_login);
             removed.extend(record.take_removed(&role));
         }

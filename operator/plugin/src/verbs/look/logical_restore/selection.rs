@@ -24,7 +24,7 @@ pub(crate) struct Comparison<'a> {
     by_id: HashMap<i64, &'a Entry>,
     dependents: HashMap<i64, Vec<i64>>,
     /// Attributes have none.
-    fates: HashMap<i64, ObjectState<'a>>,
+    states: HashMap<i64, ObjectState<'a>>,
 }
 
 pub(crate) struct Selection {
@@ -43,33 +43,33 @@ impl<'a> Comparison<'a> {
         };
         let by_oid: HashMap<_, _> = present.entries.iter().map(|entry| ((entry.catalog, entry.oid), entry)).collect();
         let by_name: HashMap<_, _> = present.entries.iter().map(|entry| (name(entry), entry)).collect();
-        let decide_fate = |entry: &'a Entry| match (by_oid.get(&(entry.catalog, entry.oid)), by_name.get(&name(entry)))
+        let decide_state = |entry: &'a Entry| match (by_oid.get(&(entry.catalog, entry.oid)), by_name.get(&name(entry)))
         {
             (Some(&same), _) => ObjectState::Survives(same),
             (None, Some(&other)) => ObjectState::Replaced(other),
             (None, None) => ObjectState::Missing,
         };
         let objects = past.entries.iter().filter(|entry| !entry.is_attribute());
-        let fates = objects.map(|entry| (entry.id, decide_fate(entry))).collect();
+        let states = objects.map(|entry| (entry.id, decide_state(entry))).collect();
         let mut dependents = HashMap::<i64, Vec<i64>>::new();
         for entry in &past.entries {
             for dependency in &entry.dependencies {
                 dependents.entry(*dependency).or_default().push(entry.id);
             }
         }
-        Self { past, present, by_id: past.entries.iter().map(|entry| (entry.id, entry)).collect(), dependents, fates }
+        Self { past, present, by_id: past.entries.iter().map(|entry| (entry.id, entry)).collect(), dependents, states }
     }
 
-    pub(crate) fn fate(&self, entry: &Entry) -> Option<ObjectState<'a>> {
-        self.fates.get(&entry.id).copied()
+    pub(crate) fn state_of(&self, entry: &Entry) -> Option<ObjectState<'a>> {
+        self.states.get(&entry.id).copied()
     }
 
     pub(crate) fn is_missing(&self, entry: &Entry) -> bool {
-        matches!(self.fate(entry), Some(ObjectState::Missing))
+        matches!(self.state_of(entry), Some(ObjectState::Missing))
     }
 
     pub(crate) fn survives(&self, entry: &Entry) -> bool {
-        matches!(self.fate(entry), Some(ObjectState::Survives(_)))
+        matches!(self.state_of(entry), Some(ObjectState::Survives(_)))
     }
 
     pub(crate) fn find(&self, is_wanted: impl Fn(&Entry) -> bool) -> Ids {

@@ -114,7 +114,7 @@ fn find_refills<'a>(
 ) -> std::result::Result<Vec<&'a Table>, String> {
     let replaced = |kind: &'static str| {
         comparison.list(&selection.affected).into_iter().filter(move |entry| entry.kind == kind).filter_map(|entry| {
-            match comparison.fate(entry)? {
+            match comparison.state_of(entry)? {
                 ObjectState::Replaced(other) => Some((entry, other)),
                 ObjectState::Survives(_) | ObjectState::Missing => None,
             }
@@ -187,7 +187,7 @@ impl Inspection<'_> {
         let (Comparison { past, present, .. }, affected) = (self.comparison, &self.selection.affected);
         let has_same_access =
             |other: &Entry| entry.owner == other.owner && list_grants(past, entry) == list_grants(present, other);
-        match self.comparison.fate(entry)? {
+        match self.comparison.state_of(entry)? {
             ObjectState::Replaced(other) if affected.contains(&entry.id) || self.is_written_by_accident(other) => {
                 let (stays, grants) = (
                     format!("The {} was created again, and stays as it is.", entry.describe()),
@@ -230,7 +230,7 @@ impl Inspection<'_> {
         }
         for entry in comparison.past.entries.iter().filter(|entry| entry.kind == "TABLE") {
             let (Some(table), Some(ObjectState::Survives(same))) =
-                (comparison.past.find_table(entry.oid), comparison.fate(entry))
+                (comparison.past.find_table(entry.oid), comparison.state_of(entry))
             else {
                 continue;
             };

@@ -1,4 +1,4 @@
-//! The load of a whole database: it goes on alone, gives way to the application, and proves its result.
+//! The load of a whole database: it goes on alone, yields to the application, and proves its result.
 
 use pgherd_loader::{
     database::drop_orphans,
@@ -74,7 +74,7 @@ async fn a_load_waits_for_room_without_the_plugin_and_only_the_same_command_swap
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
-async fn a_load_that_is_cancelled_or_gives_way_or_dies_leaves_no_database() {
+async fn a_load_that_is_cancelled_or_yields_or_dies_leaves_no_database() {
     let site = Site::with(VISITS).await;
     let look = open_look(&site).await;
     set_free_mib(&site.live, SCARCE_MIB);
@@ -87,7 +87,7 @@ async fn a_load_that_is_cancelled_or_gives_way_or_dies_leaves_no_database() {
     site.live.await_answer(DATABASES, &format!("{} postgres shop", report.name)).await;
     set_free_mib(&site.live, FULL_MIB);
     let error = load::follow(&site.live, report, Default::default(), &|_| Ok(())).await.unwrap_err().to_string();
-    assert!(error.contains("given way, because a volume of the primary has only 400"), "{error}");
+    assert!(error.contains("stopped, because a volume of the primary has only 400"), "{error}");
     assert_eq!(site.live.sql(DATABASES), "postgres shop");
 
     // The first one is what a failover leaves. The others only look like it.

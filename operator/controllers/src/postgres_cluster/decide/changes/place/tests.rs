@@ -156,7 +156,7 @@ fn the_updates_of_the_spec_and_an_invalid_spec_hold_the_return_back() {
         assert_eq!(Scene::new(more).await_return(), None, "{more}");
     }
     let mut invalid = Scene::new("");
-    invalid.cluster.is_stand_in = true;
+    invalid.cluster.is_last_valid_spec = true;
     let closed = Scene::new("updates: {windows: [{schedule: 0 2 1 1 *, duration: 1h}]}");
     for (mut scene, expected) in [(invalid, ReturnBlocker::OtherChange), (closed, ReturnBlocker::Window)] {
         assert_eq!(scene.await_return(), None);

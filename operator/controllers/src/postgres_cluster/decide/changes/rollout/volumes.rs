@@ -11,7 +11,7 @@ use crate::{
     pod::claims::{ClaimName, VolumeKind},
     postgres_cluster::{
         decide::{
-            changes::claims::{find_deleted_primary, find_indispensable, find_kept, name_way_out},
+            changes::claims::{find_deleted_primary, find_kept, find_unsafe_to_delete, name_way_out},
             holder_name,
         },
         observe::{
@@ -71,7 +71,7 @@ impl RolloutPlanner<'_> {
         let is_stuck = self.memory.away_ms(self.input.now.monotonic_ms) >= self.input.cluster.timings.take_over_ms;
         let is_held = is_stuck && self.has_held_instance();
         let in_the_way = || observed.pods.iter().find(|pod| is_held && pod.has_other_mounts());
-        let may_end = |pod: &&ObservedPod| find_indispensable(self.input.cluster, observed, pod).is_none();
+        let may_end = |pod: &&ObservedPod| find_unsafe_to_delete(self.input.cluster, observed, pod).is_none();
         observed.pods.iter().find(is_broken).or_else(in_the_way).filter(|pod| !pod.terminating).filter(may_end)
     }
 

@@ -86,7 +86,10 @@ fn a_refusal_stays_during_the_next_check_unless_the_spec_has_changed() {
 
 #[test]
 fn an_upgrade_does_not_begin_while_the_spec_is_invalid() {
-    assert_eq!(next_phase(&ValidatedCluster { is_stand_in: true, ..cluster("Checking", Some("next")) }), "Pending");
+    assert_eq!(
+        next_phase(&ValidatedCluster { is_last_valid_spec: true, ..cluster("Checking", Some("next")) }),
+        "Pending"
+    );
 }
 
 #[test]

@@ -2,15 +2,15 @@
 
 use kube::ResourceExt;
 use pgherd_core::{
-    agent_api::{InstanceStatus, TokenFate},
+    agent_api::{InstanceStatus, TokenState},
     postgres::demotion_token::{DemotionToken, MAX_TOKEN_BYTES},
 };
 use pgherd_crds::{demotion::DemotionNote, names::keys, v1alpha1::postgres_cluster::StandbyStatus};
 
 use super::*;
 use crate::postgres_cluster::{
-    chores::demoted_claims::{NoteChange, decide_note},
     decide::{Action, decide},
+    housekeeping::demoted_claims::{NoteChange, decide_note},
     test_support::images,
     validate::{References, validate_cluster},
 };
@@ -40,25 +40,25 @@ fn applied_again(used_by: Option<&str>, annotation: &str) -> ValidatedCluster {
 
 #[test]
 fn demoted_volumes_get_no_primary_if_their_token_is_used_or_cannot_be_checked() {
-    let (used, taken_over) = (Some(TokenFate::UsedBy(NORTH.into())), Some(Reason::TakenOver));
-    let unknown = Some(TokenFate::Unknown("the store is down".into()));
-    for (used_by, fate, annotation, starts, stall) in [
+    let (used, taken_over) = (Some(TokenState::UsedBy(NORTH.into())), Some(Reason::TakenOver));
+    let unknown = Some(TokenState::Unknown("the store is down".into()));
+    for (used_by, state, annotation, starts, stall) in [
         (None, None, "", false, None),
         (None, used.clone(), "", false, taken_over),
-        (Some(NORTH), Some(TokenFate::Withdrawn), "", false, taken_over),
+        (Some(NORTH), Some(TokenState::Withdrawn), "", false, taken_over),
         (None, used.clone(), "dismiss-1-1000028", false, taken_over),
         (None, used.clone(), "override-1-28", false, taken_over),
         (None, used, "override-1-1000028", true, None),
-        (None, Some(TokenFate::Withdrawn), "", true, None),
+        (None, Some(TokenState::Withdrawn), "", true, None),
         (None, unknown.clone(), "", false, Some(Reason::TokenUnchecked)),
         (None, unknown, "dismiss-1-1000028", true, None),
     ] {
         let pods = (0..3)
-            .map(|ordinal| pod(ordinal, None, Some(InstanceStatus { token_fate: fate.clone(), ..replica(ordinal) })));
+            .map(|ordinal| pod(ordinal, None, Some(InstanceStatus { token_state: state.clone(), ..replica(ordinal) })));
         let seen = observed(at(1), &Register::default(), "v", pods.collect());
         let plan = decide(&applied_again(used_by, annotation), &seen, &mut Memory::default(), at(1));
         let found = (plan.action != Action::Nothing, plan.stalled.map(|stall| stall.reason));
-        assert_eq!(found, (starts, stall), "{used_by:?} {fate:?} {annotation}");
+        assert_eq!(found, (starts, stall), "{used_by:?} {state:?} {annotation}");
     }
 }
 

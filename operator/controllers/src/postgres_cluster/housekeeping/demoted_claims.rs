@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use pgherd_crds::{Reason, demotion::DemotionNote, names::keys};
 use serde_json::json;
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::{
     postgres_cluster::{
         apply::Applied,
@@ -46,11 +46,11 @@ pub(crate) fn decide_note(cluster: &ValidatedCluster, observed: &Observed, known
 pub(super) struct NoteDemotion;
 
 #[async_trait]
-impl Chore for NoteDemotion {
+impl HousekeepingTask for NoteDemotion {
     /// Runs before the status is written, so that the claims have a token before anybody can use it. A refusal is only a warning, because
     /// clients wait for that token.
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
-        let ChoreInput { context, object, cluster, observed, .. } = input;
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied) {
+        let HousekeepingInput { context, object, cluster, observed, .. } = input;
         let claims = context.stores.claims.of_cluster(&cluster.namespace, &cluster.name);
         let annotations = claims.iter().map(|claim| claim.annotations()).chain([object.annotations()]);
         let known: Vec<DemotionNote> = annotations.filter_map(|all| all.get(keys::HANDOVER)?.parse().ok()).collect();

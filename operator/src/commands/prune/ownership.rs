@@ -9,7 +9,7 @@ use pgherd_backup::{
 };
 use pgherd_controllers::job_api::prune::config::ScheduleConfig;
 use pgherd_core::backup::{
-    maker::{Custody, Maker, StoredBackup, decide_custody},
+    maker::{Maker, Ownership, StoredBackup, decide_ownership},
     record::{BackupRecord, ClusterLocation},
 };
 
@@ -18,7 +18,7 @@ use super::PruneJobError;
 /// What a schedule's retention may delete.
 #[derive(Default)]
 pub(super) struct Allowed {
-    pub(super) custody: Custody,
+    pub(super) ownership: Ownership,
     /// The ids of the backups that need no WAL after their end.
     pub(super) own_wal_only: BTreeSet<String>,
     /// For the automatic schedule: where its own WAL begins.
@@ -26,27 +26,27 @@ pub(super) struct Allowed {
 }
 
 /// Sorts the backups, and brings the notes up to date.
-pub(super) async fn settle_custody(
+pub(super) async fn settle_ownership(
     store: &ObjectStore,
     location: &ClusterLocation,
     schedule: &ScheduleConfig,
 ) -> Result<Allowed, PruneJobError> {
     let evidence = schedule.build_evidence(read_noted_makers(store, location).await?);
     let records = list_backups(store, location).await.map_err(PruneError::Catalog)?;
-    let custody = decide_custody(&records.iter().map(describe).collect::<Vec<_>>(), &evidence);
-    if custody.note != evidence.noted {
-        write_noted_makers(store, location, &custody.note).await?;
+    let ownership = decide_ownership(&records.iter().map(describe).collect::<Vec<_>>(), &evidence);
+    if ownership.note != evidence.noted {
+        write_noted_makers(store, location, &ownership.note).await?;
     }
     // A backup that a user has handed to a schedule keeps its WAL as that schedule's others do.
-    let is_by_hand = |id| custody.note.get(id).is_none_or(Maker::is_person);
+    let is_by_hand = |id| ownership.note.get(id).is_none_or(Maker::is_person);
     let recorded = records.iter().filter(|record| record.own_wal_only).map(|record| &record.id);
     let by_default = recorded.filter(|id| is_by_hand(*id) && !schedule.all_wal.contains(id));
     let own_wal_only: BTreeSet<String> = by_default.chain(&schedule.own_wal_only).cloned().collect();
     let own =
-        records.iter().filter(|record| custody.deletable.contains(&record.id) || own_wal_only.contains(&record.id));
+        records.iter().filter(|record| ownership.deletable.contains(&record.id) || own_wal_only.contains(&record.id));
     let wal_kept_before =
         if schedule.is_automatic { Some(settle_automatic_start(store, location, own).await?) } else { None };
-    Ok(Allowed { custody, own_wal_only, wal_kept_before })
+    Ok(Allowed { ownership, own_wal_only, wal_kept_before })
 }
 
 fn describe(record: &BackupRecord) -> StoredBackup {

@@ -1,12 +1,12 @@
 //! What the status says about a restricted namespace, and about a refused pool mode.
 
 use super::*;
-use crate::postgres_cluster::allowance::{Allowance, Ingress, Stage};
+use crate::postgres_cluster::exemption::{Exemption, Ingress, Stage};
 
 fn serving(fields: &str, ingress: Ingress) -> StatusSetup {
     let mut setup =
         StatusSetup::new(&format!("{{instances: 3, storage: {{size: 10Gi}}, {fields}}}"), settled(at(1), "1", 1));
-    setup.observed.allowance.recorded = Some(Allowance { stage: Stage::Serving, ingress, ..Allowance::default() });
+    setup.observed.exemption.recorded = Some(Exemption { stage: Stage::Serving, ingress, ..Exemption::default() });
     setup
 }
 
@@ -29,7 +29,7 @@ fn a_restricted_cluster_says_if_it_admits_everybody_or_nobody() {
     ] {
         let mut setup = serving(fields, ingress);
         let policy = rules.map(|rules| format!("{{podSelector: {{}}, policyTypes: [Ingress], ingress: {rules}}}"));
-        setup.observed.allowance.neighbours.policies.extend(policy.map(|it| yaml_serde::from_str(&it).unwrap()));
+        setup.observed.exemption.neighbours.policies.extend(policy.map(|it| yaml_serde::from_str(&it).unwrap()));
         setup.next();
         let (status, case) = (setup.next(), format!("{fields} {ingress:?} {rules:?}"));
         assert_eq!(

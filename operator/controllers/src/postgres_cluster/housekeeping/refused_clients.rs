@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use kube::runtime::events::EventType;
 use pgherd_core::agent_api::PlainRefusals;
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::postgres_cluster::apply::Applied;
 
 /// One Event in this time.
@@ -37,10 +37,10 @@ impl TellRefusedClients {
 }
 
 #[async_trait]
-impl Chore for TellRefusedClients {
+impl HousekeepingTask for TellRefusedClients {
     /// Publishes an Event where there is something new.
-    async fn run(&mut self, input: ChoreInput<'_>, _: &mut Applied) {
-        let ChoreInput { context, cluster, observed, now, .. } = input;
+    async fn run(&mut self, input: HousekeepingInput<'_>, _: &mut Applied) {
+        let HousekeepingInput { context, cluster, observed, now, .. } = input;
         let seen: Vec<(&str, &PlainRefusals)> =
             observed.pods.iter().filter_map(|pod| Some((pod.uid.as_str(), &pod.status()?.plain_refusals))).collect();
         let Some(client) = self.find_news(&seen, now.monotonic_ms) else { return };

@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use pgherd_core::{agent_api::VolumeRoom, quantity::parse_bytes};
 use pgherd_crds::Reason;
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::{
     clock::Now,
     context::Context,
@@ -151,10 +151,10 @@ fn find_failed_growth(claim: &PersistentVolumeClaim) -> Option<ApplyProblem> {
 }
 
 #[async_trait]
-impl Chore for ApplySizes {
+impl HousekeepingTask for ApplySizes {
     /// Has the claims ask for what the spec says, and reports what stands in the way.
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
-        let ChoreInput { context, cluster, observed, silences, now, .. } = input;
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied) {
+        let HousekeepingInput { context, cluster, observed, silences, now, .. } = input;
         applied.warnings.extend(cluster.tiny_sizes.iter().map(|why| ApplyProblem::new(Reason::SizeTooSmall, why)));
         for (kind, storage) in wanted_volumes(cluster) {
             let for_restore = find_restore_size(cluster, &silences.changes, now).filter(|_| kind == VolumeKind::Data);

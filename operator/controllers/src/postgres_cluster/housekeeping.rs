@@ -1,7 +1,7 @@
-//! The small jobs that follow the main work of a reconcile. Each one implements [`Chore`], and keeps what it must remember in its own type.
-//! To add one, give it a file in this folder, a field in [`Chores`], and a place in one of the two lists.
+//! The small jobs that follow the main work of a reconcile. Each one implements [`HousekeepingTask`], and keeps what it must remember in
+//! its own type. To add one, give it a file in this folder, a field in [`Housekeeping`], and a place in one of the two lists.
 //!
-//! A chore can't fail the reconcile. It reports what went wrong, and the next reconcile tries again.
+//! A housekeeping task can't fail the reconcile. It reports what went wrong, and the next reconcile tries again.
 
 mod claim_settings;
 mod deliver_config;
@@ -32,9 +32,9 @@ use self::{
 use super::{apply::Applied, decide::Memory, observe::Observed, validate::ValidatedCluster};
 use crate::{clock::Now, context::Context};
 
-/// What a reconcile gives to its chores.
+/// What a reconcile gives to its housekeeping tasks.
 #[derive(Clone, Copy)]
-pub(super) struct ChoreInput<'a> {
+pub(super) struct HousekeepingInput<'a> {
     pub(super) context: &'a Context,
     pub(super) object: &'a PostgresCluster,
     /// The spec in force.
@@ -46,14 +46,14 @@ pub(super) struct ChoreInput<'a> {
 }
 
 #[async_trait]
-trait Chore: Send {
+trait HousekeepingTask: Send {
     /// Does what is due. It adds its writes to `applied`, and what the status has to show.
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied);
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied);
 }
 
-/// The chores of one cluster.
+/// The housekeeping tasks of one cluster.
 #[derive(Debug, Default)]
-pub(super) struct Chores {
+pub(super) struct Housekeeping {
     sizes: ApplySizes,
     lowered_limit: WarnOfLoweredLimit,
     claim_settings: ApplyClaimSettings,
@@ -67,11 +67,11 @@ pub(super) struct Chores {
     refused_clients: TellRefusedClients,
 }
 
-impl Chores {
-    /// Runs the chores in their order. `follows_spec` is true if this reconcile has applied the spec's objects. It has not while the cluster
-    /// is suspended or hibernated, or while its spec is invalid.
-    pub(super) async fn run(&mut self, input: ChoreInput<'_>, follows_spec: bool, applied: &mut Applied) {
-        let of_spec: [&mut dyn Chore; _] = [
+impl Housekeeping {
+    /// Runs the housekeeping tasks in their order. `follows_spec` is true if this reconcile has applied the spec's objects. It has not
+    /// while the cluster is suspended or hibernated, or while its spec is invalid.
+    pub(super) async fn run(&mut self, input: HousekeepingInput<'_>, follows_spec: bool, applied: &mut Applied) {
+        let of_spec: [&mut dyn HousekeepingTask; _] = [
             &mut self.sizes,
             &mut self.lowered_limit,
             &mut self.claim_settings,
@@ -80,12 +80,12 @@ impl Chores {
             &mut self.locked_out,
             &mut self.refused_pods,
         ];
-        let always: [&mut dyn Chore; _] =
+        let always: [&mut dyn HousekeepingTask; _] =
             [&mut self.demotion, &mut self.recovery, &mut self.overdue, &mut self.refused_clients];
         let mut due = if follows_spec { Vec::from(of_spec) } else { Vec::new() };
         due.extend(always);
-        for chore in due {
-            chore.run(input, applied).await;
+        for task in due {
+            task.run(input, applied).await;
         }
     }
 }

@@ -10,7 +10,7 @@ use pgherd_crds::names::{self, keys};
 use serde_json::json;
 use tokio::time::timeout;
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::{
     postgres_cluster::{apply::Applied, build::config_map::INSTANCE_JSON},
     telemetry::error_chain,
@@ -23,10 +23,10 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct DeliverConfig;
 
 #[async_trait]
-impl Chore for DeliverConfig {
+impl HousekeepingTask for DeliverConfig {
     /// Annotates pods whose agent has read another configuration than the ConfigMap has.
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
-        let ChoreInput { context, cluster, observed, .. } = input;
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied) {
+        let HousekeepingInput { context, cluster, observed, .. } = input;
         let live = context.stores.config_maps.get(&cluster.namespace, &names::config_map(&cluster.name));
         let text = live.as_ref().and_then(|map| map.data.as_ref()?.get(INSTANCE_JSON));
         let Some(config) = text.and_then(|text| serde_json::from_str::<InstanceConfig>(text).ok()) else { return };

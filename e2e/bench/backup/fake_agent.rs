@@ -17,7 +17,7 @@ use pgherd_backup::{
 };
 use pgherd_core::backup::{
     record::{BackupLocation, ClusterLocation},
-    windows::{Allowance, Beside},
+    windows::{Beside, TransferBudget},
 };
 use pgherd_e2e::Result;
 use tokio::{
@@ -25,12 +25,12 @@ use tokio::{
     net::UnixListener,
 };
 
-const POD: Allowance = Allowance { memory: Some(4 << 30), parallelism: None };
+const POD: TransferBudget = TransferBudget { memory: Some(4 << 30), parallelism: None };
 /// PostgreSQL does not restart meanwhile.
 const RUN: u64 = 0;
 
 #[derive(Args)]
-pub(crate) struct StandInArgs {
+pub(crate) struct FakeAgentArgs {
     /// JSON file of the place in the store.
     #[arg(long)]
     location: PathBuf,
@@ -43,7 +43,7 @@ pub(crate) struct StandInArgs {
 }
 
 /// Serves the socket; ends when it is killed.
-pub(crate) async fn serve(args: StandInArgs) -> Result<()> {
+pub(crate) async fn serve(args: FakeAgentArgs) -> Result<()> {
     let location: BackupLocation = serde_json::from_slice(&fs::read(&args.location)?)?;
     let location = ClusterLocation { system_id: args.system_id, ..location.cluster };
     let store = ObjectStore::connect(&location.store).await?;

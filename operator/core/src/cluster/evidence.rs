@@ -15,14 +15,14 @@ use crate::{
 
 /// All that is known in one election.
 #[derive(Clone, Debug)]
-pub(super) struct Witnesses<'a> {
+pub(super) struct ElectionEvidence<'a> {
     pub(super) register: &'a Register,
     /// What the Lease knows.
     pub(super) mark: Mark,
     pub(super) reports: Vec<&'a SealReport>,
 }
 
-impl Witnesses<'_> {
+impl ElectionEvidence<'_> {
     /// Why this member may not take writes.
     pub(super) fn find_shortfall(&self, member: &SealReport) -> Option<Shortfall> {
         let mut evidence = self.list_evidence(member);

@@ -33,7 +33,7 @@ impl Life {
 
     fn set_policies(&mut self, policies: &[&str]) -> &mut Self {
         let policies = policies.iter().map(|policy| yaml_serde::from_str(policy).unwrap());
-        self.observed.allowance.neighbours.policies = policies.collect();
+        self.observed.exemption.neighbours.policies = policies.collect();
         self
     }
 
@@ -68,14 +68,14 @@ impl Life {
             pooler_image: "pgbouncer",
             operator_namespace: "pgherd-system",
             live_pod: None,
-            live: Live::with_allowance(&self.cluster, &self.observed),
+            live: Live::with_exemption(&self.cluster, &self.observed),
         })
         .unwrap();
-        let facts = &mut self.observed.allowance;
-        (facts.recorded, facts.has_stateful_set) = (Allowance::read(&built.config_map.metadata), true);
+        let facts = &mut self.observed.exemption;
+        (facts.recorded, facts.has_stateful_set) = (Exemption::read(&built.config_map.metadata), true);
         let policy = built.network_policy.unwrap();
         for copy in [&built.stateful_set.metadata, &policy.metadata] {
-            assert_eq!(Allowance::read(copy), facts.recorded);
+            assert_eq!(Exemption::read(copy), facts.recorded);
         }
         let mode = built.poolers.first().map(|pooler| {
             let text = &pooler.config_map.data.as_ref().unwrap()[PoolerConfig::KEY];
@@ -144,12 +144,12 @@ fn a_policy_that_comes_later_cuts_off_no_client() {
 #[test]
 fn a_cluster_of_an_earlier_release_keeps_its_clients_and_its_mode_even_without_a_status() {
     let mut life = Life::new(POOLED);
-    life.observed.allowance.has_stateful_set = true;
-    life.observed.allowance.pooling_transactions = [PoolerTarget::Primary].into();
+    life.observed.exemption.has_stateful_set = true;
+    life.observed.exemption.pooling_transactions = [PoolerTarget::Primary].into();
     life.set_policies(&[DENY]).set_versions(&["1.26.1"]);
     assert_eq!(life.run_reconcile(), (OPEN.to_vec(), Some("transaction".to_owned())));
 
-    life.observed.allowance.pooling_transactions.clear();
+    life.observed.exemption.pooling_transactions.clear();
     assert_eq!(life.set_versions(&[]).mode(), "transaction", "its Deployment was deleted");
     assert_eq!(life.edit("pooler: {}").mode(), "session");
     assert_eq!(life.edit(POOLED).set_versions(&["1.26.1"]).mode(), "transaction", "the manifest was reverted");
@@ -160,7 +160,7 @@ fn a_cluster_of_an_earlier_release_keeps_its_clients_and_its_mode_even_without_a
 #[test]
 fn a_cluster_of_an_earlier_release_does_not_begin_the_flawed_mode() {
     let mut life = Life::new(POOLED);
-    life.observed.allowance.has_stateful_set = true;
+    life.observed.exemption.has_stateful_set = true;
     assert_eq!(life.set_versions(&["1.26.1"]).mode(), "session");
 }
 
@@ -170,11 +170,11 @@ fn a_restored_or_recreated_cluster_counts_as_existing() {
     let resumed = format!("backup: {{{STORE}, restoreOnCreate: Always}}");
     let mut lives = [restored.as_str(), &resumed, "", ""].map(|more| Life::new(&format!("{POOLED}, {more}")));
     lives[2].cluster.kept_claims = vec!["data-shop-0".to_owned()];
-    lives[3].observed.allowance.has_orphans = true;
+    lives[3].observed.exemption.has_orphans = true;
     for (index, mut life) in lives.into_iter().enumerate() {
         let expected = (OPEN.to_vec(), Some("transaction".to_owned()));
         assert_eq!(life.set_policies(&[DENY]).set_versions(&["1.26.1"]).run_reconcile(), expected, "{index}");
-        life.observed.allowance.has_orphans = false;
+        life.observed.exemption.has_orphans = false;
         assert_eq!(life.edit(POOLED).serve().lose_status().run_reconcile(), expected, "{index}");
     }
 }
@@ -193,7 +193,7 @@ fn a_cluster_that_restores_if_it_finds_a_backup_counts_as_existing_only_if_it_ha
 fn a_promoted_standby_counts_as_existing_also_if_an_earlier_release_has_made_it() {
     for has_stateful_set in [false, true] {
         let mut life = Life { cluster: validated(&standby("{}")), observed: Observed::default() };
-        life.observed.allowance.has_stateful_set = has_stateful_set;
+        life.observed.exemption.has_stateful_set = has_stateful_set;
         life.set_policies(&[DENY]).serve().edit(POOLED).set_versions(&["1.26.1"]);
         assert_eq!(life.serve().run_reconcile(), (OPEN.to_vec(), Some("transaction".to_owned())));
     }
@@ -201,11 +201,11 @@ fn a_promoted_standby_counts_as_existing_also_if_an_earlier_release_has_made_it(
 
 #[test]
 fn the_target_of_a_migration_is_as_open_as_its_source() {
-    let closed = Allowance { stage: Stage::Serving, ingress: Ingress::LeftToPolicies, flawed_poolers: [].into() };
-    let open = Allowance { ingress: Ingress::Open, flawed_poolers: [PoolerTarget::Primary].into(), ..closed.clone() };
+    let closed = Exemption { stage: Stage::Serving, ingress: Ingress::LeftToPolicies, flawed_poolers: [].into() };
+    let open = Exemption { ingress: Ingress::Open, flawed_poolers: [PoolerTarget::Primary].into(), ..closed.clone() };
     for (source, ports, mode) in [(open, OPEN.to_vec(), "transaction"), (closed, Vec::new(), "session")] {
         let mut life = Life::new(POOLED);
-        life.observed.allowance.of_migration_source = Some(source);
+        life.observed.exemption.of_migration_source = Some(source);
         assert_eq!(
             life.set_policies(&[DENY]).set_versions(&["1.26.1"]).run_reconcile(),
             (ports, Some(mode.to_owned()))
@@ -235,7 +235,7 @@ fn only_the_number_of_the_flaw_accepts_it_and_only_while_the_annotation_stays() 
     let mut life = Life::new(POOLED);
     life.set_versions(&["1.26.1"]).serve();
     for (value, mode) in [(Some("true"), "session"), (Some(POOLER_FLAW), "transaction"), (None, "session")] {
-        life.observed.allowance.accepted_flaw = value.map(str::to_owned);
+        life.observed.exemption.accepted_flaw = value.map(str::to_owned);
         assert_eq!(life.mode(), mode, "{value:?}");
     }
 }

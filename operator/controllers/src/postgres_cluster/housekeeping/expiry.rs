@@ -19,7 +19,7 @@ use pgherd_crds::{
     v1alpha1::{conditions::RECONCILING, postgres_cluster::ClusterDeletionPolicy},
 };
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::{
     clock::Now,
     context::Context,
@@ -86,8 +86,8 @@ async fn delete(context: &Context, cluster: &PostgresCluster, now: Now) -> kube:
 pub(super) struct WarnOfOverdueCopy;
 
 #[async_trait]
-impl Chore for WarnOfOverdueCopy {
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
+impl HousekeepingTask for WarnOfOverdueCopy {
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied) {
         if !input.observed.pods.iter().filter_map(|pod| pod.status()).any(|status| status.health.is_being_read) {
             applied.warnings.extend(warn_if_overdue(input.context, input.object, input.now));
         }

@@ -1,4 +1,4 @@
-//! What a cluster's [allowance](crate::postgres_cluster::allowance) depends on. It comes from the watches, and costs no request.
+//! What a cluster's [exemption](crate::postgres_cluster::exemption) depends on. It comes from the watches, and costs no request.
 
 use std::collections::BTreeSet;
 
@@ -13,16 +13,16 @@ use crate::{
         owner::{is_controlled_by, is_orphan_of},
     },
     postgres_cluster::{
-        allowance::Allowance, build::pooler::pooler_name, deletion::is_of_cluster, validate::ValidatedCluster,
+        build::pooler::pooler_name, deletion::is_of_cluster, exemption::Exemption, validate::ValidatedCluster,
     },
 };
 
 /// The default is a cluster of which nothing exists.
 #[derive(Clone, Debug, Default)]
-pub struct AllowanceFacts {
-    pub recorded: Option<Allowance>,
+pub struct ExemptionFacts {
+    pub recorded: Option<Exemption>,
     /// The record of the cluster that its databases come from.
-    pub of_migration_source: Option<Allowance>,
+    pub of_migration_source: Option<Exemption>,
     /// This very object has started instances.
     pub has_stateful_set: bool,
     /// An earlier cluster of its name has left objects, or they were restored from a copy of the namespace.
@@ -34,7 +34,7 @@ pub struct AllowanceFacts {
     pub neighbours: Neighbours,
 }
 
-pub(super) fn observe_allowance(stores: &Stores, cluster: &ValidatedCluster) -> AllowanceFacts {
+pub(super) fn observe_exemption(stores: &Stores, cluster: &ValidatedCluster) -> ExemptionFacts {
     let (namespace, name) = (&cluster.namespace, &cluster.name);
     let config = stores.config_maps.get(namespace, &names::config_map(name));
     let set = stores.stateful_sets.get(namespace, name);
@@ -49,9 +49,9 @@ pub(super) fn observe_allowance(stores: &Stores, cluster: &ValidatedCluster) -> 
     let of_source =
         cluster.migrates_from.as_ref().and_then(|source| stores.config_maps.get(namespace, &names::config_map(source)));
     let object = stores.clusters.get(namespace, name);
-    AllowanceFacts {
-        recorded: holders.iter().filter(|it| is_of_cluster(it, name, &cluster.uid)).find_map(|it| Allowance::read(it)),
-        of_migration_source: of_source.and_then(|config| Allowance::read(&config.metadata)),
+    ExemptionFacts {
+        recorded: holders.iter().filter(|it| is_of_cluster(it, name, &cluster.uid)).find_map(|it| Exemption::read(it)),
+        of_migration_source: of_source.and_then(|config| Exemption::read(&config.metadata)),
         has_stateful_set: set.as_ref().is_some_and(|set| is_controlled_by(&set.metadata, &cluster.uid)),
         has_orphans: set.as_ref().is_some_and(|set| is_orphan_of(&set.metadata, name)),
         pooling_transactions: PoolerTarget::ALL

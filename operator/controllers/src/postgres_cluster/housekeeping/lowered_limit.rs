@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use k8s_openapi::{api::core::v1::ResourceRequirements, apimachinery::pkg::api::resource::Quantity};
 use pgherd_crds::Reason;
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::{
     kubernetes::resources::is_less,
     postgres_cluster::{apply::Applied, observe::Observed, problem::ApplyProblem, validate::ValidatedCluster},
@@ -20,8 +20,8 @@ fn find_limit(resources: Option<&ResourceRequirements>) -> Option<&Quantity> {
 pub(super) struct WarnOfLoweredLimit;
 
 #[async_trait]
-impl Chore for WarnOfLoweredLimit {
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
+impl HousekeepingTask for WarnOfLoweredLimit {
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied) {
         applied.warnings.extend(find_lowered_limit(input.cluster, input.observed));
     }
 }

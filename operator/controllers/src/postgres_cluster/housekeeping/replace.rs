@@ -16,7 +16,7 @@ use kube::{
 use pgherd_core::agent_api::{InstanceStatus, Phase, SlowPart, VolumeFault};
 use pgherd_crds::v1alpha1::postgres_cluster::UpdateStrategy;
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::{
     kubernetes::events::EventType,
     postgres_cluster::{
@@ -51,10 +51,10 @@ pub(super) struct ReplacePods {
 }
 
 #[async_trait]
-impl Chore for ReplacePods {
+impl HousekeepingTask for ReplacePods {
     /// Deletes such pods, as they were seen: one of which the kubelet says anything more in the meantime stays.
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
-        let ChoreInput { context, cluster, observed, silences, now, .. } = input;
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied) {
+        let HousekeepingInput { context, cluster, observed, silences, now, .. } = input;
         let Some(revision) = observed.template.revision.as_deref() else { return };
         let holder = observed.register().and_then(|register| register.holder.as_ref());
         self.asked.retain(|_, at_ms| now.monotonic_ms.saturating_sub(*at_ms) < RETRY_MS);

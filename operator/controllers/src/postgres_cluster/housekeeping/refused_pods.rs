@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use serde_json::json;
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::{postgres_cluster::apply::Applied, telemetry::error_chain};
 
 /// The annotation that is changed; nothing reads it.
@@ -20,10 +20,10 @@ pub(super) struct RetryRefusedPods {
 }
 
 #[async_trait]
-impl Chore for RetryRefusedPods {
+impl HousekeepingTask for RetryRefusedPods {
     /// Annotates the StatefulSet while one of its pods is refused.
-    async fn run(&mut self, input: ChoreInput<'_>, _: &mut Applied) {
-        let ChoreInput { context, cluster, observed, now, .. } = input;
+    async fn run(&mut self, input: HousekeepingInput<'_>, _: &mut Applied) {
+        let HousekeepingInput { context, cluster, observed, now, .. } = input;
         self.since_ms = observed.refusal.as_ref().map(|_| self.since_ms.unwrap_or(now.monotonic_ms));
         if self.since_ms.take_if(|since| now.monotonic_ms.saturating_sub(*since) >= RETRY_MS).is_none() {
             return;

@@ -15,8 +15,8 @@ use crate::{
     kubernetes::events::EventType,
     postgres_cluster::{
         apply::Applied,
-        chores::{Chore, ChoreInput},
         guard::Guard,
+        housekeeping::{HousekeepingInput, HousekeepingTask},
         observe::{Observed, ObservedPod},
         problem::ApplyProblem,
         validate::ValidatedCluster,
@@ -36,10 +36,10 @@ pub(crate) struct ReplaceLockedOutPods {
 }
 
 #[async_trait]
-impl Chore for ReplaceLockedOutPods {
+impl HousekeepingTask for ReplaceLockedOutPods {
     /// Deletes the pods whose turn it is.
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
-        let ChoreInput { context, cluster, observed, now, .. } = input;
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied) {
+        let HousekeepingInput { context, cluster, observed, now, .. } = input;
         let guard = Guard { context, cluster, observed };
         let locked_out: Vec<&ObservedPod> = observed.pods.iter().filter(|pod| is_locked_out(pod)).collect();
         if locked_out.is_empty() {

@@ -90,7 +90,7 @@ async fn wake(State(agent): State<Arc<Agent>>) -> StatusCode {
 }
 
 async fn refuse(State(agent): State<Arc<Agent>>, path: Uri) -> StatusCode {
-    agent.fleet.complain(&agent.cluster.name, &Error::Missing(format!("the stand-in's {path}")));
+    agent.fleet.complain(&agent.cluster.name, &Error::Missing(format!("the fake agent's {path}")));
     StatusCode::NOT_FOUND
 }
 

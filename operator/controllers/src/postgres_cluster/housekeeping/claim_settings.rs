@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use pgherd_crds::{Reason, names::keys};
 use serde_json::{Map, Value, json};
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::{
     context::Context,
     pod::claims::is_of_kind,
@@ -61,10 +61,10 @@ fn find_class(claim: &PersistentVolumeClaim) -> Option<&String> {
 }
 
 #[async_trait]
-impl Chore for ApplyClaimSettings {
+impl HousekeepingTask for ApplyClaimSettings {
     /// A refusal is only a warning, because the instances serve all the same.
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
-        let ChoreInput { context, cluster, now, .. } = input;
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied) {
+        let HousekeepingInput { context, cluster, now, .. } = input;
         self.0.take_if(|(generation, at_ms, _)| {
             *generation != cluster.generation || now.monotonic_ms.saturating_sub(*at_ms) >= RETRY_MS
         });

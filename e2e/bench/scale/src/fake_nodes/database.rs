@@ -41,7 +41,7 @@ pub(crate) struct Database {
 
 pub(crate) struct Instance {
     pub(crate) status: InstanceStatus,
-    /// Kept, so that heartbeats take little of the processors that the operator shares with the stand-in.
+    /// Kept, so that heartbeats take little of the processors that the operator shares with the fake nodes.
     pub(super) digest: u64,
     pub(super) register: Register,
     loss: Option<Loss>,

@@ -1,4 +1,4 @@
-//! Lets each part of a reconcile that a failover does not need give way to it.
+//! Lets each part of a reconcile that a failover does not need yield to it.
 //!
 //! A request can wait many seconds for a webhook, and the next reconcile can't begin meanwhile. After such a gap, the operator counts the
 //! primary's silence from zero (`MAX_GAP_MS`). If every reconcile waited that long, a lost primary would never be replaced.
@@ -38,7 +38,7 @@ impl Work {
 }
 
 /// None if the work was cancelled. The next reconcile repeats it.
-pub(super) async fn give_way_to_failover<T>(
+pub(super) async fn yield_to_failover<T>(
     context: &Context,
     cluster: &ObjectReference,
     kind: Work,
@@ -51,7 +51,7 @@ pub(super) async fn give_way_to_failover<T>(
         let is_due = || {
             shown.borrow().renewal.as_ref().is_some_and(|renewal| {
                 let age = Duration::from_millis(context.clock.now().monotonic_ms.saturating_sub(renewal.at_ms));
-                // Background work is never starved, so it gives way for as long as the primary is missing.
+                // Background work is never starved, so it yields for as long as the primary is missing.
                 let age = if kind == Work::Background { age.min(context.api_timeout(HOPELESS_AFTER / 2)) } else { age };
                 let register = &renewal.stored.view.register;
                 // A stalled primary goes on renewing its Lease, and may need other objects, such as a larger volume.

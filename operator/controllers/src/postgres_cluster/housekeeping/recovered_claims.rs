@@ -6,7 +6,7 @@ use kube::ResourceExt;
 use pgherd_crds::{Reason, names::keys};
 use serde_json::json;
 
-use super::{Chore, ChoreInput};
+use super::{HousekeepingInput, HousekeepingTask};
 use crate::{
     postgres_cluster::{apply::Applied, observe::holds_data, problem::ApplyProblem, validate::describe_recovery},
     telemetry::error_chain,
@@ -16,11 +16,11 @@ use crate::{
 pub(super) struct NoteRecovery;
 
 #[async_trait]
-impl Chore for NoteRecovery {
+impl HousekeepingTask for NoteRecovery {
     /// A refusal is only a warning, because the instances serve all the same.
-    async fn run(&mut self, input: ChoreInput<'_>, applied: &mut Applied) {
-        let ChoreInput { context, object, cluster, .. } = input;
-        let serves = cluster.status.system_id.is_some() && cluster.closure.is_none() && !cluster.is_stand_in;
+    async fn run(&mut self, input: HousekeepingInput<'_>, applied: &mut Applied) {
+        let HousekeepingInput { context, object, cluster, .. } = input;
+        let serves = cluster.status.system_id.is_some() && cluster.closure.is_none() && !cluster.is_last_valid_spec;
         let Some(note) = describe_recovery(object).filter(|_| serves).map(|note| note.to_string()) else { return };
         for claim in context.stores.claims.of_cluster(&cluster.namespace, &cluster.name) {
             let stays = holds_data(&claim) && claim.metadata.deletion_timestamp.is_none();

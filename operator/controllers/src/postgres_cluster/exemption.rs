@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     build::network_policy::others::is_ingress_restricted,
-    observe::{Observed, allowance::AllowanceFacts},
+    observe::{Observed, exemption::ExemptionFacts},
     validate::{ValidatedCluster, ValidatedPooler},
 };
 
@@ -29,14 +29,14 @@ pub const POOLER_FLAW: &str = "CVE-2026-145683";
 /// The value of the annotation [`keys::ALLOWANCE`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Allowance {
+pub struct Exemption {
     pub stage: Stage,
     pub ingress: Ingress,
     /// The poolers that may run in mode `Transaction` on any version.
     pub flawed_poolers: BTreeSet<PoolerTarget>,
 }
 
-/// Whether the allowance can still change.
+/// Whether the exemption can still change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {
     /// The cluster begins empty, and no primary has served yet.
@@ -58,7 +58,7 @@ pub enum Ingress {
     LeftToPolicies,
 }
 
-impl Allowance {
+impl Exemption {
     /// None if the object has no record that can be read.
     #[must_use]
     pub fn read(metadata: &ObjectMeta) -> Option<Self> {
@@ -71,9 +71,9 @@ impl Allowance {
     }
 }
 
-/// The allowance in force, which is also the next record.
+/// The exemption in force, which is also the next record.
 #[must_use]
-pub fn decide_allowance(cluster: &ValidatedCluster, facts: &AllowanceFacts) -> Allowance {
+pub fn decide_exemption(cluster: &ValidatedCluster, facts: &ExemptionFacts) -> Exemption {
     let mut known = facts.recorded.clone().unwrap_or_else(|| presume(cluster, facts));
     if known.stage == Stage::Serving {
         // A pooler that is removed and added again is a new one.
@@ -103,16 +103,16 @@ pub fn decide_allowance(cluster: &ValidatedCluster, facts: &AllowanceFacts) -> A
         false if is_inherited => Stage::Inherited,
         false => Stage::New,
     };
-    Allowance { stage, ingress, flawed_poolers }
+    Exemption { stage, ingress, flawed_poolers }
 }
 
 /// A cluster that runs without a record keeps what it has.
-fn presume(cluster: &ValidatedCluster, facts: &AllowanceFacts) -> Allowance {
+fn presume(cluster: &ValidatedCluster, facts: &ExemptionFacts) -> Exemption {
     let has_run = facts.has_stateful_set || cluster.status.system_id.is_some();
     if !has_run || cluster.standby.is_some() {
-        return Allowance::default();
+        return Exemption::default();
     }
-    Allowance { stage: Stage::Serving, ingress: Ingress::Open, flawed_poolers: facts.pooling_transactions.clone() }
+    Exemption { stage: Stage::Serving, ingress: Ingress::Open, flawed_poolers: facts.pooling_transactions.clone() }
 }
 
 /// With `restoreOnCreate: IfFound`, only the finished recovery tells.
@@ -138,10 +138,10 @@ pub enum ModeVerdict {
 /// Whatever works in mode `Transaction` works in mode `Session` too, so a refusal stops no pooler.
 #[must_use]
 pub fn decide_mode(cluster: &ValidatedCluster, pooler: &ValidatedPooler, observed: &Observed) -> ModeVerdict {
-    let facts = &observed.allowance;
+    let facts = &observed.exemption;
     if pooler.mode == PoolMode::Session
         || facts.accepted_flaw.as_deref() == Some(POOLER_FLAW)
-        || decide_allowance(cluster, facts).flawed_poolers.contains(&pooler.target)
+        || decide_exemption(cluster, facts).flawed_poolers.contains(&pooler.target)
     {
         return ModeVerdict::Followed;
     }

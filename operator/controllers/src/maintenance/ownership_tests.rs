@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
 use pgherd_core::{
     backup::{
-        maker::{Custody, Evidence, Maker, Makers, StoredBackup, decide_custody},
+        maker::{Evidence, Maker, Makers, Ownership, StoredBackup, decide_ownership},
         retention::{BackupFact, plan_retention},
     },
     postgres::{lsn::Lsn, timeline::TimelineId},
@@ -25,7 +25,7 @@ use super::store_target_tests::{backup, schedule, target};
 use crate::retention_rules::{find_maker, parse_policy};
 
 type Name = &'static str;
-type Rule = fn(&[StoredBackup], &Evidence) -> Custody;
+type Rule = fn(&[StoredBackup], &Evidence) -> Ownership;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -86,7 +86,7 @@ impl Entry {
         Self { hour, stored, object: Some(object), schedule, is_provable: is_recorded, is_given_up: false }
     }
 
-    fn build_fact(&self, custody: &Custody) -> BackupFact {
+    fn build_fact(&self, ownership: &Ownership) -> BackupFact {
         BackupFact {
             id: self.stored.id.clone(),
             stopped_at: at(self.hour),
@@ -95,9 +95,9 @@ impl Entry {
             stop_lsn: Lsn(self.hour.into()),
             parent: None,
             good: true,
-            pinned: !custody.deletable.contains(&self.stored.id),
+            pinned: !ownership.deletable.contains(&self.stored.id),
             own_wal_only: false,
-            extra: custody.extra.contains(&self.stored.id),
+            extra: ownership.extra.contains(&self.stored.id),
             in_use: false,
             doomed: false,
         }
@@ -143,15 +143,15 @@ impl World {
         Ok(())
     }
 
-    fn sort(&mut self, name: Name, rule: Rule) -> Custody {
+    fn sort(&mut self, name: Name, rule: Rule) -> Ownership {
         let mut target = target(self.entries.iter().filter_map(|entry| entry.object.clone()).collect());
         target.schedules = self.schedules.iter().map(|(name, retention)| schedule(name, retention)).collect();
         Arc::make_mut(&mut target.cluster).metadata.creation_timestamp = Some(Time(self.cluster_created_at));
         let stored: Vec<StoredBackup> = self.entries.iter().map(|entry| entry.stored.clone()).collect();
-        let custody = rule(&stored, &target.describe_schedule(name, &[].into()).build_evidence(self.note.clone()));
-        self.note.clone_from(&custody.note);
+        let ownership = rule(&stored, &target.describe_schedule(name, &[].into()).build_evidence(self.note.clone()));
+        self.note.clone_from(&ownership.note);
         self.entries.iter_mut().for_each(|entry| entry.is_provable |= entry.object.is_some());
-        custody
+        ownership
     }
 
     fn count_provable(&self, name: &str) -> usize {
@@ -161,9 +161,9 @@ impl World {
     fn retain(&mut self, name: Name, hour: u32, rule: Rule) -> TestCaseResult {
         let retention = schedule(name, &self.schedules[name]).spec.retention.clone();
         let Some(policy) = parse_policy(retention.as_ref()).unwrap() else { return Ok(()) };
-        let custody = self.sort(name, rule);
+        let ownership = self.sort(name, rule);
         let before = self.count_provable(name);
-        let facts: Vec<BackupFact> = self.entries.iter().map(|entry| entry.build_fact(&custody)).collect();
+        let facts: Vec<BackupFact> = self.entries.iter().map(|entry| entry.build_fact(&ownership)).collect();
         for verdict in plan_retention(&facts, &policy, at(hour)).delete {
             let position = self.entries.iter().position(|entry| entry.stored.id == verdict.id).unwrap();
             let entry = self.entries.remove(position);
@@ -174,9 +174,9 @@ impl World {
             prop_assert_eq!(self.count_provable(name), before.min(count as usize), "it keeps exactly its last ones");
         }
         for other in self.entries.iter().filter_map(|entry| entry.schedule).filter(|other| *other != name) {
-            prop_assert_eq!(custody.of_other_schedules.get(other).copied().unwrap_or(0), self.count_provable(other));
+            prop_assert_eq!(ownership.of_other_schedules.get(other).copied().unwrap_or(0), self.count_provable(other));
         }
-        prop_assert!(custody.in_doubt >= self.entries.iter().filter(|entry| !entry.is_provable).count());
+        prop_assert!(ownership.in_doubt >= self.entries.iter().filter(|entry| !entry.is_provable).count());
         Ok(())
     }
 }
@@ -184,7 +184,7 @@ impl World {
 proptest! {
     #[test]
     fn retention_deletes_its_own_expired_backups_and_reports_those_of_other_schedules(history in draw_history()) {
-        World::play(history, decide_custody)?;
+        World::play(history, decide_ownership)?;
     }
 }
 
@@ -192,14 +192,14 @@ proptest! {
 #[test]
 fn a_rule_that_takes_backups_without_an_object_for_its_own_is_caught() {
     let adopt: Rule = |backups, evidence| {
-        let mut custody = decide_custody(backups, evidence);
+        let mut ownership = decide_ownership(backups, evidence);
         let orphans = backups.iter().map(|backup| &backup.id).filter(|id| !evidence.labelled.contains_key(*id));
         for id in orphans {
-            if custody.deletable.insert(id.clone()) {
-                custody.extra.insert(id.clone());
+            if ownership.deletable.insert(id.clone()) {
+                ownership.extra.insert(id.clone());
             }
         }
-        custody
+        ownership
     };
     let mut runner = TestRunner::new(Config { failure_persistence: None, max_shrink_iters: 0, ..Config::default() });
     let failure = runner.run(&draw_history(), |history| World::play(history, adopt)).unwrap_err();
@@ -210,9 +210,9 @@ fn a_rule_that_takes_backups_without_an_object_for_its_own_is_caught() {
 fn a_backup_that_was_labelled_for_another_schedule_stays_with_it_after_its_object_is_gone() {
     let mut world = World { entries: vec![Entry::new(1, Some("nightly"), true)], ..World::default() };
     world.entries[0].object.as_mut().unwrap().labels_mut().insert(keys::SCHEDULE.to_owned(), "monthly".to_owned());
-    assert!(world.sort("nightly", decide_custody).deletable.is_empty());
+    assert!(world.sort("nightly", decide_ownership).deletable.is_empty());
     world.entries[0].object = None;
-    assert_eq!(["nightly", "monthly"].map(|name| world.sort(name, decide_custody).deletable.len()), [0, 1]);
+    assert_eq!(["nightly", "monthly"].map(|name| world.sort(name, decide_ownership).deletable.len()), [0, 1]);
 }
 
 #[test]
