@@ -24,9 +24,9 @@ const LONG_WORDS: usize = 20;
 
 /// Remembers where the fields of each type and each long description stand, so that they stand only once.
 #[derive(Default)]
-struct Listed(BTreeMap<String, Place>);
+struct Listed(BTreeMap<String, FieldLocation>);
 
-struct Place {
+struct FieldLocation {
     /// Such as "the spec of Backup".
     table: String,
     path: String,
@@ -37,7 +37,7 @@ impl Listed {
     fn find_or_add(&mut self, key: String, table: &Table<'_>, path: &str) -> Option<String> {
         let table = format!("the {} of {}", table.part, table.kind);
         let Some(first) = self.0.get(&key) else {
-            self.0.insert(key, Place { table, path: path.to_owned() });
+            self.0.insert(key, FieldLocation { table, path: path.to_owned() });
             return None;
         };
         let elsewhere = if first.table == table { String::new() } else { format!(" in {}", first.table) };

@@ -5,7 +5,7 @@ use std::{fs::File, io::Write, path::PathBuf};
 use pgherd_e2e::Result;
 use serde_json::json;
 
-use crate::report::Verdict;
+use crate::report::FaultVerdict;
 
 /// The file for the lines, if there is one.
 pub(crate) struct Events(pub(crate) Option<PathBuf>);
@@ -15,11 +15,11 @@ impl Events {
         self.append(unit, "started", "")
     }
 
-    pub(crate) fn end(&self, unit: &str, verdict: Verdict, note: &str) -> Result<()> {
+    pub(crate) fn end(&self, unit: &str, verdict: FaultVerdict, note: &str) -> Result<()> {
         match verdict {
-            Verdict::Pass => self.append(unit, "ok", ""),
-            Verdict::Fail => self.append(unit, "failed", note),
-            Verdict::Skipped | Verdict::NotInjected => self.append(unit, "skipped", note),
+            FaultVerdict::Pass => self.append(unit, "ok", ""),
+            FaultVerdict::Fail => self.append(unit, "failed", note),
+            FaultVerdict::Skipped | FaultVerdict::NotInjected => self.append(unit, "skipped", note),
         }
     }
 
@@ -28,8 +28,8 @@ impl Events {
         self.start(unit)?;
         let outcome = work.await;
         match &outcome {
-            Ok(()) => self.end(unit, Verdict::Pass, "")?,
-            Err(error) => self.end(unit, Verdict::Fail, &error.to_string())?,
+            Ok(()) => self.end(unit, FaultVerdict::Pass, "")?,
+            Err(error) => self.end(unit, FaultVerdict::Fail, &error.to_string())?,
         }
         outcome
     }

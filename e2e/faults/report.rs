@@ -17,7 +17,7 @@ use crate::{
 /// How a fault ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) enum Verdict {
+pub(crate) enum FaultVerdict {
     /// Every invariant held, and what the fault itself claims.
     Pass,
     /// Something did not hold; the note says what.
@@ -44,15 +44,15 @@ pub(crate) struct FaultResult {
     pub(crate) unknown: u64,
     /// How long two instances acknowledged writes at once, all runs together.
     pub(crate) overlap_ms: i64,
-    pub(crate) verdict: Verdict,
+    pub(crate) verdict: FaultVerdict,
     pub(crate) note: String,
 }
 
 impl FaultResult {
     pub(crate) fn new(fault: &Fault) -> Self {
         let (mode, verdict, note) = match &fault.plan {
-            Plan::Inject { mode, .. } => (format!("{mode:?}"), Verdict::Pass, String::new()),
-            Plan::NotInjected(reason) => (String::new(), Verdict::NotInjected, (*reason).to_string()),
+            Plan::Inject { mode, .. } => (format!("{mode:?}"), FaultVerdict::Pass, String::new()),
+            Plan::NotInjected(reason) => (String::new(), FaultVerdict::NotInjected, (*reason).to_string()),
         };
         Self {
             fault: fault.name.into(),
@@ -72,8 +72,8 @@ impl FaultResult {
 
     /// The failure of an earlier run stays.
     pub(crate) fn note_skipped(&mut self, reason: &str) {
-        if self.verdict == Verdict::Pass {
-            self.verdict = Verdict::Skipped;
+        if self.verdict == FaultVerdict::Pass {
+            self.verdict = FaultVerdict::Skipped;
         }
         self.add_note(reason);
     }

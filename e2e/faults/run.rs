@@ -32,7 +32,7 @@ use crate::{
     mode::{Mode, NAMESPACE},
     object_store,
     phases::Phases,
-    report::{self, FaultResult, Verdict},
+    report::{self, FaultResult, FaultVerdict},
     scene::{Scene, claim, count_restarts},
     shortages,
 };
@@ -89,8 +89,11 @@ pub(crate) async fn run_all(chosen: &[&Fault], runs: u32, workload: Workload, ev
     }
     println!("{}", report::render_table(&results));
     println!("results: target/faults.json");
-    let failed: Vec<_> =
-        results.iter().filter(|result| result.verdict == Verdict::Fail).map(|result| result.fault.clone()).collect();
+    let failed: Vec<_> = results
+        .iter()
+        .filter(|result| result.verdict == FaultVerdict::Fail)
+        .map(|result| result.fault.clone())
+        .collect();
     if failed.is_empty() { Ok(()) } else { Err(format!("these faults did not pass: {}", failed.join(", ")).into()) }
 }
 
@@ -139,7 +142,7 @@ async fn run_once(
     };
     println!("   {phases}");
     if let Err(error) = outcome {
-        result.verdict = Verdict::Fail;
+        result.verdict = FaultVerdict::Fail;
         result.note = format!("{error}{}{}", if result.note.is_empty() { "" } else { "; " }, result.note);
         println!("   FAILED: {error}");
         let folder = namespace::keep_evidence(NAMESPACE).await;

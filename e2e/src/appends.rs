@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// What became of an append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum AppendOutcome {
     /// The commit was acknowledged, without a warning that its wait was cancelled.
     Acknowledged,
     /// The server said that nothing was written.
@@ -30,7 +30,7 @@ pub struct Append {
     /// The tick after its answer. Only of interest when acknowledged.
     pub completed: u64,
     /// What became of it.
-    pub outcome: Outcome,
+    pub outcome: AppendOutcome,
 }
 
 /// What a reader saw of the lists: the longest state of each, which has every earlier one as its beginning.
@@ -100,7 +100,7 @@ pub fn check(history: &[Append], seen: &Seen, last: &BTreeMap<i64, Vec<i64>>) ->
             }
             match by_value.get(value) {
                 Some(append) if append.key == *key => {
-                    report.failed_present += u64::from(append.outcome == Outcome::Failed);
+                    report.failed_present += u64::from(append.outcome == AppendOutcome::Failed);
                 }
                 _ => report.phantom += 1,
             }
@@ -109,12 +109,12 @@ pub fn check(history: &[Append], seen: &Seen, last: &BTreeMap<i64, Vec<i64>>) ->
     }
     for append in history {
         match append.outcome {
-            Outcome::Acknowledged => {
+            AppendOutcome::Acknowledged => {
                 report.acknowledged += 1;
                 report.lost += u64::from(!present.contains(&append.value));
             }
-            Outcome::Unknown => report.unknown += 1,
-            Outcome::Failed => {}
+            AppendOutcome::Unknown => report.unknown += 1,
+            AppendOutcome::Failed => {}
         }
     }
     let nothing = Vec::new();
@@ -131,7 +131,7 @@ fn count_reordered(list: &[i64], by_value: &BTreeMap<i64, &Append>) -> u64 {
     let mut reordered = 0;
     for append in list.iter().rev().filter_map(|value| by_value.get(value)) {
         reordered += u64::from(earliest_ack_behind < append.invoked);
-        if append.outcome == Outcome::Acknowledged {
+        if append.outcome == AppendOutcome::Acknowledged {
             earliest_ack_behind = earliest_ack_behind.min(append.completed);
         }
     }
@@ -155,9 +155,9 @@ mod tests {
                 // Each takes effect at 10 ticks a step; it is sent up to 4 steps earlier and answered up to 4 steps later.
                 let (value, effect) = (at as i64 + 1, 100 + 10 * at as u64);
                 let outcome = match ending {
-                    0..=5 => Outcome::Acknowledged,
-                    6 => Outcome::Failed,
-                    _ => Outcome::Unknown,
+                    0..=5 => AppendOutcome::Acknowledged,
+                    6 => AppendOutcome::Failed,
+                    _ => AppendOutcome::Unknown,
                 };
                 if ending != 6 && ending != 8 {
                     last.entry(key).or_default().push(value);
@@ -179,7 +179,7 @@ mod tests {
     }
 
     fn acknowledged(history: &[Append], pick: usize) -> Option<Append> {
-        let all: Vec<_> = history.iter().filter(|append| append.outcome == Outcome::Acknowledged).collect();
+        let all: Vec<_> = history.iter().filter(|append| append.outcome == AppendOutcome::Acknowledged).collect();
         (!all.is_empty()).then(|| all[pick % all.len()].clone())
     }
 
@@ -223,7 +223,7 @@ mod tests {
 
         #[test]
         fn a_failed_append_that_is_there_is_found((history, mut last) in happened(), pick in 0..60_usize) {
-            let failed: Vec<_> = history.iter().filter(|append| append.outcome == Outcome::Failed).collect();
+            let failed: Vec<_> = history.iter().filter(|append| append.outcome == AppendOutcome::Failed).collect();
             if failed.is_empty() { return Ok(()) }
             let there = failed[pick % failed.len()];
             last.entry(there.key).or_default().push(there.value);
@@ -235,7 +235,7 @@ mod tests {
             // Two appends one after the other, the later of which stands first.
             let end = history.iter().map(|append| append.completed).max().unwrap_or_default();
             for (value, at) in [(1_000_001, end + 10), (1_000_002, end + 20)] {
-                history.push(Append { key, value, invoked: at, completed: at + 5, outcome: Outcome::Acknowledged });
+                history.push(Append { key, value, invoked: at, completed: at + 5, outcome: AppendOutcome::Acknowledged });
             }
             last.entry(key).or_default().extend([1_000_002, 1_000_001]);
             prop_assert_eq!(check(&history, &Seen::default(), &last).reordered, 1);
@@ -261,8 +261,13 @@ mod tests {
 
     #[test]
     fn appends_that_overlap_may_stand_in_either_order() {
-        let append =
-            |value, invoked, completed| Append { key: 1, value, invoked, completed, outcome: Outcome::Acknowledged };
+        let append = |value, invoked, completed| Append {
+            key: 1,
+            value,
+            invoked,
+            completed,
+            outcome: AppendOutcome::Acknowledged,
+        };
         let history = [append(1, 1, 10), append(2, 5, 12)];
         for list in [vec![1, 2], vec![2, 1]] {
             assert_eq!(check(&history, &Seen::default(), &BTreeMap::from([(1, list)])).reordered, 0);

@@ -8,7 +8,7 @@ use std::{
 
 use pgherd_e2e::{
     Result,
-    appends::Outcome,
+    appends::AppendOutcome,
     ledger::{Ledger, LedgerReport, Verification},
 };
 use tokio_postgres::Statement;
@@ -169,13 +169,13 @@ impl Writer {
         let mut state = self.state();
         state.cancelled += u64::from(attempt.cancelled);
         match attempt.outcome {
-            Outcome::Acknowledged => {
+            AppendOutcome::Acknowledged => {
                 state.longest_gap = state.longest_gap.max(state.last_ack.elapsed());
                 state.last_ack = Instant::now();
                 state.ledger.acknowledged.insert(id);
             }
-            Outcome::Failed => drop(state.ledger.failed.insert(id)),
-            Outcome::Unknown => drop(state.ledger.unknown.insert(id)),
+            AppendOutcome::Failed => drop(state.ledger.failed.insert(id)),
+            AppendOutcome::Unknown => drop(state.ledger.unknown.insert(id)),
         }
         attempt.error.map_or(Ok(()), Err)
     }

@@ -12,7 +12,7 @@ use std::{
 
 use pgherd_e2e::{
     Result,
-    appends::{Append, ListReport, Outcome, Seen, check},
+    appends::{Append, AppendOutcome, ListReport, Seen, check},
 };
 use tokio_postgres::Statement;
 
@@ -54,7 +54,7 @@ impl Lists {
     }
 
     pub(crate) fn acknowledged(&self) -> u64 {
-        self.state().history.iter().filter(|append| append.outcome == Outcome::Acknowledged).count() as u64
+        self.state().history.iter().filter(|append| append.outcome == AppendOutcome::Acknowledged).count() as u64
     }
 
     pub(crate) fn cancelled(&self) -> u64 {
@@ -99,7 +99,7 @@ impl Lists {
         for value in 1..=self.next.load(Ordering::SeqCst) {
             if !entered.contains(&value) {
                 // Sent, but without an answer by now: nothing is known that would hold against its place.
-                let outcome = Outcome::Unknown;
+                let outcome = AppendOutcome::Unknown;
                 history.push(Append { key: key_of(value), value, invoked: 0, completed: u64::MAX, outcome });
             }
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use pgherd_e2e::{
     Result,
-    appends::Outcome,
+    appends::AppendOutcome,
     overlap::{Answer, ProbeResult},
 };
 use tokio_postgres::{Statement, error::SqlState};
@@ -83,12 +83,12 @@ impl Open {
         let attempt = self.session.attempt_within(TIMEOUT, statement, &[&name, &row]).await;
         let read_only = attempt.error.as_ref().is_some_and(is_read_only);
         match attempt.outcome {
-            Outcome::Acknowledged => Answer::Acknowledged,
-            Outcome::Unknown if attempt.cancelled => Answer::Cancelled,
-            Outcome::Failed if read_only => Answer::ReadOnly,
-            Outcome::Failed => Answer::Refused,
-            Outcome::Unknown if self.session.client.is_closed() => Answer::Refused,
-            Outcome::Unknown => Answer::Silent,
+            AppendOutcome::Acknowledged => Answer::Acknowledged,
+            AppendOutcome::Unknown if attempt.cancelled => Answer::Cancelled,
+            AppendOutcome::Failed if read_only => Answer::ReadOnly,
+            AppendOutcome::Failed => Answer::Refused,
+            AppendOutcome::Unknown if self.session.client.is_closed() => Answer::Refused,
+            AppendOutcome::Unknown => Answer::Silent,
         }
     }
 }

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use pgherd_e2e::{Result, appends::Outcome};
+use pgherd_e2e::{Result, appends::AppendOutcome};
 use rustls_pki_types::{CertificateDer, pem::PemObject};
 use tokio_postgres::{AsyncMessage, Client, Config, Connection, Statement, types::ToSql};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -129,7 +129,7 @@ pub(crate) struct Session {
 
 /// What became of a statement, with the error if the session is of no use any more.
 pub(crate) struct Attempt {
-    pub(crate) outcome: Outcome,
+    pub(crate) outcome: AppendOutcome,
     pub(crate) cancelled: bool,
     pub(crate) error: Option<pgherd_e2e::Error>,
 }
@@ -151,13 +151,13 @@ impl Session {
         // The warning comes before the answer, and is read by the same task.
         let cancelled = self.cancelled.swap(false, Ordering::SeqCst);
         let (outcome, error) = match answer {
-            Ok(Ok(_)) if cancelled => (Outcome::Unknown, None),
-            Ok(Ok(_)) => (Outcome::Acknowledged, None),
+            Ok(Ok(_)) if cancelled => (AppendOutcome::Unknown, None),
+            Ok(Ok(_)) => (AppendOutcome::Acknowledged, None),
             // The server said no to this statement: nothing was written. A FATAL tells nothing of the kind: a session that
             // is ended while its commit waits for replicas may have committed.
-            Ok(Err(error)) if is_plain_error(&error) => (Outcome::Failed, Some(error.into())),
-            Ok(Err(error)) => (Outcome::Unknown, Some(error.into())),
-            Err(elapsed) => (Outcome::Unknown, Some(elapsed.into())),
+            Ok(Err(error)) if is_plain_error(&error) => (AppendOutcome::Failed, Some(error.into())),
+            Ok(Err(error)) => (AppendOutcome::Unknown, Some(error.into())),
+            Err(elapsed) => (AppendOutcome::Unknown, Some(elapsed.into())),
         };
         Attempt { outcome, cancelled, error }
     }

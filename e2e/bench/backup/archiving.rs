@@ -17,7 +17,7 @@ use crate::{
     link::Link,
     meter::{Cost, Meter},
     peers::{PGHERD, Peer},
-    place::{Place, Side},
+    place::{Side, Testbed},
     servers::Server,
 };
 
@@ -67,7 +67,7 @@ pub(crate) struct Waiting {
 }
 
 impl Waiting {
-    pub(crate) async fn make(place: &Place, server: &Server<'_>, segments: u64) -> Result<Self> {
+    pub(crate) async fn make(place: &Testbed, server: &Server<'_>, segments: u64) -> Result<Self> {
         server.set_archive_command("").await?;
         // None is removed at a checkpoint, so that each tool finds them.
         server.sql("ALTER SYSTEM SET wal_keep_size = '1TB'").await?;
@@ -101,7 +101,7 @@ impl Waiting {
     /// Measures those of `here` that suit the link. What fails is noted as a failure.
     pub(crate) async fn measure_all(
         &self,
-        place: &Place,
+        place: &Testbed,
         server: &Server<'_>,
         link: Link,
         here: &[&Peer],
@@ -131,7 +131,7 @@ impl Waiting {
     }
 
     /// Fetches all segments, and then compares them with those in pg_wal.
-    async fn fetch(&self, place: &Place, server: &Server<'_>, peer: &Peer) -> Result<Cost> {
+    async fn fetch(&self, place: &Testbed, server: &Server<'_>, peer: &Peer) -> Result<Cost> {
         let _fake_agent = if peer.name == PGHERD { Some(start_fake_agent(place, server).await?) } else { None };
         place.run(Side::Other, &["mkdir", "-p", "/work/fetched"]).await?;
         let cost = peer.measure(place, "fetch", &[format!("SEGMENTS={}", self.names.join(" "))]).await?;
@@ -144,7 +144,7 @@ impl Waiting {
         Ok(cost)
     }
 
-    async fn archive(&self, place: &Place, server: &Server<'_>, peer: &Peer, function: &str) -> Result<Cost> {
+    async fn archive(&self, place: &Testbed, server: &Server<'_>, peer: &Peer, function: &str) -> Result<Cost> {
         peer.call(place, "prepare").await?;
         let _fake_agent = if peer.name == PGHERD { Some(start_fake_agent(place, server).await?) } else { None };
         for name in self.names.iter().filter(|name| !self.status(name, "ready").exists()) {
@@ -167,7 +167,7 @@ impl Waiting {
 }
 
 /// The fake agent, on the client's account; ends when dropped.
-pub(crate) async fn start_fake_agent(place: &Place, server: &Server<'_>) -> Result<Child> {
+pub(crate) async fn start_fake_agent(place: &Testbed, server: &Server<'_>) -> Result<Child> {
     let system_id = server.sql("SELECT system_identifier FROM pg_control_system()").await?;
     place.run(Side::Other, &["rm", "-f", "/run/pgherd/agent.sock"]).await?;
     let program = [

@@ -14,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::{
     peers::PGHERD_AZURITE,
-    place::{Place, Side},
+    place::{Side, Testbed},
 };
 
 /// The store's host has this address in the benchmark's private network. `run.sh` writes the port into the peer's location.
@@ -22,7 +22,7 @@ const RELAY: &str = "10.0.1.1:10000";
 const RELAY_BUFFER_BYTES: usize = 256 << 10;
 
 /// Starts it with one empty container. It runs until the result is dropped.
-pub(crate) async fn start(place: &Place) -> Result<(Azurite, AbortOnDropHandle<()>)> {
+pub(crate) async fn start(place: &Testbed) -> Result<(Azurite, AbortOnDropHandle<()>)> {
     let [certificate, key, ca] = ["tls/public.crt", "tls/private.key", "tls/ca.crt"].map(|name| place.work(name));
     let secret = fs::read_to_string(place.work("keys/secretAccessKey"))?;
     let server = Azurite::start(&place.work("azurite"), &secret, Some(&Tls { certificate, key, ca }));
@@ -45,7 +45,7 @@ async fn relay(listener: TcpListener, to: SocketAddr) {
 }
 
 /// Connects as the peer does, but from outside its root file system.
-async fn connect(place: &Place) -> Result<ObjectStore> {
+async fn connect(place: &Testbed) -> Result<ObjectStore> {
     let location: ClusterLocation =
         serde_json::from_slice(&fs::read(place.work(&format!("keys/{PGHERD_AZURITE}.json")))?)?;
     let [credentials_dir, ca_file] = ["keys", "tls/ca.crt"].map(|name| place.work(name).display().to_string());
@@ -54,11 +54,11 @@ async fn connect(place: &Place) -> Result<ObjectStore> {
     Ok(ObjectStore::connect(&config).await?)
 }
 
-pub(crate) async fn stored_bytes(place: &Place) -> Result<u64> {
+pub(crate) async fn stored_bytes(place: &Testbed) -> Result<u64> {
     Ok(connect(place).await?.list("").await?.iter().map(|(_, size)| size).sum())
 }
 
-pub(crate) async fn forget(place: &Place) -> Result<()> {
+pub(crate) async fn forget(place: &Testbed) -> Result<()> {
     let store = connect(place).await?;
     let keys: Vec<String> = store.list("").await?.into_iter().map(|(key, _)| key).collect();
     Ok(store.delete_all(&keys).await?)

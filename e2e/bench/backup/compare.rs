@@ -10,13 +10,13 @@ use std::{
 
 use pgherd_e2e::Result;
 
-use crate::place::{Place, Side};
+use crate::place::{Side, Testbed};
 
 /// Caches that PostgreSQL builds anew; no tool brings them back.
 const CACHE: &str = "pg_internal.init";
 
 /// Compares `/work/restored` with `/work/data`, which must stand still. Says what was looked at.
-pub(crate) async fn compare(place: &Place) -> Result<String> {
+pub(crate) async fn compare(place: &Testbed) -> Result<String> {
     let (data, restored) = (place.work("data/base"), place.work("restored/base"));
     let (wanted, found) = (list(&data)?, list(&restored)?);
     if let Some(name) = wanted.symmetric_difference(&found).next() {

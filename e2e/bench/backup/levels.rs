@@ -8,7 +8,7 @@ use crate::{
     figures::{Row, Run},
     link::limit_sending,
     peers::Peer,
-    place::{Host, Place},
+    place::{Host, Testbed},
 };
 
 /// The stores, with the speed of the line to the slow one. Only what the Job sends is limited.
@@ -25,7 +25,7 @@ pub(crate) struct Levels {
 }
 
 /// All levels take turns, then all again.
-pub(crate) async fn measure_levels(place: &Place, peer: &Peer, runs: u32) -> Result<Vec<Levels>> {
+pub(crate) async fn measure_levels(place: &Testbed, peer: &Peer, runs: u32) -> Result<Vec<Levels>> {
     let mut figures = Vec::new();
     for (store, rate) in STORES {
         limit_sending(Host::Job, rate).await?;

@@ -6,7 +6,7 @@ use tokio::process::Command;
 
 use crate::{
     peers::{PGHERD, PGHERD_LOCAL, Peer},
-    place::{Host, Place, Side},
+    place::{Host, Side, Testbed},
 };
 
 /// How fast the instance and the Job can each send and receive.
@@ -35,7 +35,7 @@ impl Link {
     }
 
     /// Sets this speed for both directions of both hosts, and gives the tools their configuration for it.
-    pub(crate) async fn apply(self, place: &Place) -> Result<()> {
+    pub(crate) async fn apply(self, place: &Testbed) -> Result<()> {
         let folder = if self == Self::Hosted { "/work/keys/hosted/." } else { "/work/keys/direct/." };
         place.run(Side::Other, &["cp", "-r", folder, "/work/keys"]).await?;
         let rate = (self == Self::Gigabit).then_some("1gbit");

@@ -19,7 +19,7 @@ use tokio::{
 use crate::{
     meter::Cost,
     peers::Peer,
-    place::{Place, Side},
+    place::{Side, Testbed},
 };
 
 /// Seconds that are measured before a backup, and left out before that while pgbench starts.
@@ -39,7 +39,7 @@ pub(crate) struct Disturbance {
 }
 
 /// Measures one tool's backup, held to `rate` kB/s where it can be.
-pub(crate) async fn measure_disturbance(place: &Place, peer: &Peer, rate: u64) -> Result<Disturbance> {
+pub(crate) async fn measure_disturbance(place: &Testbed, peer: &Peer, rate: u64) -> Result<Disturbance> {
     let clients = Clients::start(place)?;
     let needed = WARM_UP + BEFORE;
     until("pgbench's seconds", Duration::from_secs(60), async || {
@@ -76,7 +76,7 @@ struct Clients {
 }
 
 impl Clients {
-    fn start(place: &Place) -> Result<Self> {
+    fn start(place: &Testbed) -> Result<Self> {
         let program =
             ["pgbench", "-n", "-c4", "-j1", "-T3600", "--progress=1", "-h/work/run", "-Upostgres", "postgres"];
         let mut command = place.command(Side::Other, &program);

@@ -33,7 +33,7 @@ use figures::{Figures, Machine, Run, SetFigures};
 use link::Link;
 use peers::{NOT_MEASURED, PEERS, PGHERD, PGHERD_AZURITE, Peer};
 use pgherd_e2e::Result;
-use place::{Place, Side};
+use place::{Side, Testbed};
 use servers::Server;
 use sets::Set;
 
@@ -138,7 +138,7 @@ async fn main() -> Result<()> {
 }
 
 async fn run(args: &RunArgs) -> Result<()> {
-    let place = Place::new(&args.root, &args.groups)?;
+    let place = Testbed::new(&args.root, &args.groups)?;
     let mut figures = Figures {
         at: jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
         machine: Machine::observe(&args.pgherd)?,
@@ -182,7 +182,7 @@ async fn run(args: &RunArgs) -> Result<()> {
 }
 
 /// Fills a server, and has all peers take turns on it.
-async fn measure_set(place: &Place, args: &RunArgs, set: Set, here: &[&Peer], figures: &mut Figures) -> Result<()> {
+async fn measure_set(place: &Testbed, args: &RunArgs, set: Set, here: &[&Peer], figures: &mut Figures) -> Result<()> {
     println!("\n{}: filling", set.name());
     let server = Server::create(place).await?;
     set.fill(place, &server, args.gib).await?;
@@ -231,7 +231,7 @@ async fn measure_set(place: &Place, args: &RunArgs, set: Set, here: &[&Peer], fi
 
 /// Each peer runs once, and then all run again, so that a change of the machine's speed affects them all. Fills the last set of the figures.
 async fn take_turns(
-    place: &Place,
+    place: &Testbed,
     args: &RunArgs,
     server: &Server<'_>,
     here: &[&Peer],
@@ -271,7 +271,7 @@ struct Turn {
 }
 
 /// One backup and one restore.
-async fn measure_peer(place: &Place, server: &Server<'_>, peer: &Peer, turn: Turn, run: &mut Run) -> Result<()> {
+async fn measure_peer(place: &Testbed, server: &Server<'_>, peer: &Peer, turn: Turn, run: &mut Run) -> Result<()> {
     let measured = back_up_and_restore(place, server, peer, turn, run).await;
     // The next one finds nothing of it, whatever came of it.
     server.set_archive_command("/bin/true").await?;
@@ -283,7 +283,7 @@ async fn measure_peer(place: &Place, server: &Server<'_>, peer: &Peer, turn: Tur
 }
 
 async fn back_up_and_restore(
-    place: &Place,
+    place: &Testbed,
     server: &Server<'_>,
     peer: &Peer,
     Turn { stored, restores, compares }: Turn,
@@ -310,19 +310,19 @@ async fn back_up_and_restore(
 }
 
 /// Reads the tables, so that no tool pays for what the filling, or another's restore, pushed out of the cache.
-async fn warm(place: &Place) -> Result<()> {
+async fn warm(place: &Testbed) -> Result<()> {
     place.run(Side::Other, &["sh", "-c", "find /work/data/base -type f -exec cat {} + >/dev/null"]).await.map(drop)
 }
 
 /// Has the file system write all it holds back; how long that took, in seconds.
-async fn sync(place: &Place, path: &str) -> Result<f64> {
+async fn sync(place: &Testbed, path: &str) -> Result<f64> {
     let begun = std::time::Instant::now();
     place.run(Side::Other, &["sync", "-f", path]).await?;
     Ok(begun.elapsed().as_secs_f64())
 }
 
 async fn measure_loaded(
-    place: &Place,
+    place: &Testbed,
     server: &Server<'_>,
     peer: &Peer,
     rate: u64,

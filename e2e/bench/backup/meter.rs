@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use crate::{
     link::bytes_from_instance,
-    place::{Place, Side, last_lines},
+    place::{Side, Testbed, last_lines},
 };
 
 /// How often memory is looked at.
@@ -41,7 +41,7 @@ struct Account {
 }
 
 impl Account {
-    fn read(place: &Place) -> Result<Self> {
+    fn read(place: &Testbed) -> Result<Self> {
         Ok(Self {
             wire_bytes: bytes_from_instance()?,
             job: place.cpu_seconds(Side::Job)?,
@@ -54,14 +54,14 @@ impl Account {
 
 /// What is under way since this was made.
 pub(crate) struct Meter<'a> {
-    place: &'a Place,
+    place: &'a Testbed,
     begun: Instant,
     before: Account,
     peak_resident_bytes: u64,
 }
 
 impl<'a> Meter<'a> {
-    pub(crate) fn start(place: &'a Place) -> Result<Self> {
+    pub(crate) fn start(place: &'a Testbed) -> Result<Self> {
         Ok(Self { place, before: Account::read(place)?, peak_resident_bytes: 0, begun: Instant::now() })
     }
 
@@ -90,7 +90,7 @@ impl<'a> Meter<'a> {
 }
 
 /// Runs a program on a side's account and measures it. All it says goes to `/work/log/client.log`, whose end is in the error.
-pub(crate) async fn measure(place: &Place, side: Side, program: &[&str]) -> Result<Cost> {
+pub(crate) async fn measure(place: &Testbed, side: Side, program: &[&str]) -> Result<Cost> {
     let log = place.work("log/client.log");
     let file = std::fs::File::create(&log)?;
     let mut command = place.command(side, program);

@@ -9,7 +9,7 @@ use pgherd_e2e::{
 
 use crate::{
     peers::{PGHERD, Peer},
-    place::Place,
+    place::Testbed,
     servers::Server,
     sync,
 };
@@ -21,7 +21,7 @@ const CHANGE: &str = "UPDATE pgbench_accounts SET abalance = abalance + 1 WHERE 
     SELECT min(ctid) FROM pgbench_accounts TABLESAMPLE SYSTEM (1) GROUP BY (ctid::text::point)[0]))";
 
 /// Each tool makes one full backup, and then one incremental backup after each change.
-pub(crate) async fn measure_all(place: &Place, server: &Server<'_>, here: &[&Peer], runs: u32) -> Result<()> {
+pub(crate) async fn measure_all(place: &Testbed, server: &Server<'_>, here: &[&Peer], runs: u32) -> Result<()> {
     let peers = Vec::from_iter(here.iter().filter(|peer| [PGHERD, PGBACKREST].contains(&peer.name)));
     server.sql("ALTER SYSTEM SET summarize_wal = on").await?;
     server.set_archive_command("/bin/true").await?;
@@ -60,7 +60,7 @@ pub(crate) async fn measure_all(place: &Place, server: &Server<'_>, here: &[&Pee
 }
 
 /// No tool pays for writing or archiving the change.
-async fn settle(place: &Place, server: &Server<'_>) -> Result<()> {
+async fn settle(place: &Testbed, server: &Server<'_>) -> Result<()> {
     server.sql("CHECKPOINT").await?;
     let last = server.sql("SELECT pg_walfile_name(pg_switch_wal())").await?;
     until("the archive", ARCHIVE_TIMEOUT, async || {

@@ -5,7 +5,7 @@ use pgherd_e2e::Result;
 use crate::{
     azurite,
     meter::{Cost, measure},
-    place::{Place, Side},
+    place::{Side, Testbed},
 };
 
 /// One way to do it, or a ceiling that no way can pass.
@@ -96,7 +96,7 @@ pub(crate) const NOT_MEASURED: [(&str, &str); 1] = [(
 
 impl Peer {
     /// The version, or why it is not here.
-    pub(crate) async fn observe(&self, place: &Place) -> std::result::Result<String, String> {
+    pub(crate) async fn observe(&self, place: &Testbed) -> std::result::Result<String, String> {
         let found = place.run(Side::Other, &["sh", "-c", &format!("command -v {}", self.program)]).await;
         if found.is_err() {
             let why = place.absent(self.name);
@@ -107,12 +107,12 @@ impl Peer {
     }
 
     /// Runs one of its functions, on nobody's account.
-    pub(crate) async fn call(&self, place: &Place, function: &str) -> Result<String> {
+    pub(crate) async fn call(&self, place: &Testbed, function: &str) -> Result<String> {
         place.run(Side::Other, &["bash", "/opt/peers/call.sh", self.name, function]).await
     }
 
     /// Runs one of its functions on the client's account.
-    pub(crate) async fn measure(&self, place: &Place, function: &str, variables: &[String]) -> Result<Cost> {
+    pub(crate) async fn measure(&self, place: &Testbed, function: &str, variables: &[String]) -> Result<Cost> {
         let mut program = vec!["env"];
         program.extend((self.side == Side::Job).then_some("PGHOST=instance"));
         program.extend(variables.iter().map(String::as_str));
@@ -121,7 +121,7 @@ impl Peer {
     }
 
     /// Bytes that it has in the store.
-    pub(crate) async fn stored_bytes(&self, place: &Place) -> Result<u64> {
+    pub(crate) async fn stored_bytes(&self, place: &Testbed) -> Result<u64> {
         if self.name == PGHERD_AZURITE {
             return azurite::stored_bytes(place).await;
         }
@@ -132,7 +132,7 @@ impl Peer {
     }
 
     /// Deletes what it has in the store.
-    pub(crate) async fn forget(&self, place: &Place) -> Result<()> {
+    pub(crate) async fn forget(&self, place: &Testbed) -> Result<()> {
         if self.name == PGHERD_AZURITE {
             return azurite::forget(place).await;
         }
@@ -143,7 +143,7 @@ impl Peer {
 }
 
 /// Runs mc.
-pub(crate) async fn mc(place: &Place, arguments: &[&str]) -> Result<String> {
+pub(crate) async fn mc(place: &Testbed, arguments: &[&str]) -> Result<String> {
     let mut program = vec!["mc", "--config-dir", "/work/mc"];
     program.extend(arguments);
     place.run(Side::Other, &program).await

@@ -76,14 +76,14 @@ impl Host {
     }
 }
 
-/// The place.
+/// The root file system and the control groups of a run.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct Testbed {
     root: PathBuf,
     groups: PathBuf,
 }
 
-impl Place {
+impl Testbed {
     /// Makes the control groups below `groups`, which is one of the hierarchy that accounts for CPU time.
     pub(crate) fn new(root: &Path, groups: &Path) -> Result<Self> {
         for side in Side::ALL {

@@ -22,7 +22,7 @@ use crate::{
     link::Link,
     meter::Meter,
     peers::{BY_HAND, PGHERD, Peer},
-    place::{Place, Side, last_lines},
+    place::{Side, Testbed, last_lines},
     servers::Server,
     sets::Set,
 };
@@ -115,7 +115,7 @@ impl Recovery {
 
 /// The tools take turns. The log of each recovery stays in `out`.
 pub(crate) async fn measure_all(
-    place: &Place,
+    place: &Testbed,
     args: &RecoveryArgs,
     here: &[&Peer],
     runs: u32,
@@ -155,7 +155,7 @@ pub(crate) async fn measure_all(
 }
 
 /// Makes the backups, and then updates random rows, with an insert for each. Returns the digest of the rows.
-async fn fill_store(place: &Place, args: &RecoveryArgs, peers: &[&Peer]) -> Result<String> {
+async fn fill_store(place: &Testbed, args: &RecoveryArgs, peers: &[&Peer]) -> Result<String> {
     println!("\nrecovery: filling");
     let server = Server::create(place).await?;
     Set::Tables.fill(place, &server, args.recovery_gib).await?;
@@ -197,7 +197,7 @@ async fn fill_store(place: &Place, args: &RecoveryArgs, peers: &[&Peer]) -> Resu
 }
 
 async fn recover(
-    place: &Place,
+    place: &Testbed,
     peer: &Peer,
     (bottleneck, counters): (Bottleneck, Option<&Path>),
     memory: Option<&Path>,

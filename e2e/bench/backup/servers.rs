@@ -10,7 +10,7 @@ use tokio::process::Child;
 
 use crate::{
     peers::mc,
-    place::{Place, Side},
+    place::{Side, Testbed},
 };
 
 const START: Duration = Duration::from_secs(60);
@@ -34,7 +34,7 @@ const INITDB: [&str; 14] = [
 ];
 
 /// Starts MinIO with one empty bucket.
-pub(crate) async fn start_store(place: &Place) -> Result<Child> {
+pub(crate) async fn start_store(place: &Testbed) -> Result<Child> {
     let log = fs::File::create(place.work("log/minio.log"))?;
     let address = ["--address", ":9000", "--console-address", "127.0.0.1:9001"];
     let mut program = vec!["minio", "server", "--quiet", "--certs-dir", "/work/tls"];
@@ -51,12 +51,12 @@ pub(crate) async fn start_store(place: &Place) -> Result<Child> {
 
 /// PostgreSQL on an empty data directory of its own, `/work/data`.
 pub(crate) struct Server<'a> {
-    place: &'a Place,
+    place: &'a Testbed,
     child: Child,
 }
 
 impl<'a> Server<'a> {
-    pub(crate) async fn create(place: &'a Place) -> Result<Self> {
+    pub(crate) async fn create(place: &'a Testbed) -> Result<Self> {
         place.run(Side::Other, &INITDB).await?;
         let mut rules = fs::OpenOptions::new().append(true).open(place.work("data/pg_hba.conf"))?;
         rules.write_all(b"hostssl all,replication all all trust\n")?;

@@ -7,7 +7,7 @@ use pgherd_e2e::Result;
 use tokio::io::AsyncWriteExt;
 
 use crate::{
-    place::{Place, Side},
+    place::{Side, Testbed},
     servers::Server,
 };
 
@@ -55,7 +55,7 @@ impl Set {
     }
 
     /// Fills the server, and has all of it written.
-    pub(crate) async fn fill(self, place: &Place, server: &Server<'_>, gib: f64) -> Result<()> {
+    pub(crate) async fn fill(self, place: &Testbed, server: &Server<'_>, gib: f64) -> Result<()> {
         match self {
             Self::Tables => {
                 let scale = format!("--scale={}", whole(gib * GIB / BYTES_OF_SCALE));
@@ -85,7 +85,7 @@ impl Set {
 }
 
 /// The copies are too far apart for a compressor to see that they are the same.
-async fn fill_shops(place: &Place, server: &Server<'_>, copies: u64) -> Result<()> {
+async fn fill_shops(place: &Testbed, server: &Server<'_>, copies: u64) -> Result<()> {
     server.sql("CREATE DATABASE shop").await?;
     fs::write(place.work("shop.sql"), include_str!("shop.sql"))?;
     let psql = ["psql", "-Xq", "-h/work/run", "-Upostgres", "-vON_ERROR_STOP=1", "-f/work/shop.sql", "shop"];
@@ -119,7 +119,7 @@ fn whole(value: f64) -> u64 {
     value.max(1.0) as u64
 }
 
-async fn fill_noise(place: &Place, server: &Server<'_>, tables: u32, bytes: f64) -> Result<()> {
+async fn fill_noise(place: &Testbed, server: &Server<'_>, tables: u32, bytes: f64) -> Result<()> {
     let mut noise = Noise(0x9e37_79b9_7f4a_7c15);
     for table in (0..tables).map(|number| format!("noise_{number}")) {
         // Not compressed by the server either, which would try.
@@ -130,7 +130,7 @@ async fn fill_noise(place: &Place, server: &Server<'_>, tables: u32, bytes: f64)
 }
 
 /// Copies rows of random bytes into a table, in PostgreSQL's binary format.
-async fn copy_noise(place: &Place, table: &str, rows: u64, noise: &mut Noise) -> Result<()> {
+async fn copy_noise(place: &Testbed, table: &str, rows: u64, noise: &mut Noise) -> Result<()> {
     let statement = format!("COPY {table} FROM STDIN BINARY");
     let copy = ["psql", "-Xq", "-h/work/run", "-Upostgres", "-vON_ERROR_STOP=1", "-c", &statement, "postgres"];
     let mut child = place.command(Side::Other, &copy).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn()?;

@@ -12,7 +12,7 @@ use crate::{
     events::{self, Event},
     plan::Batch,
     process::SKIPPED,
-    record::{Entry, RecordFile, Unit, Verdict},
+    record::{Entry, RecordFile, Unit, UnitVerdict},
     steps::{self, End, Steps},
 };
 
@@ -61,7 +61,7 @@ struct Progress<'a> {
     /// The units that have started and not ended, with their start.
     running: BTreeMap<Unit, Instant>,
     last_event: Instant,
-    ended: BTreeMap<Unit, Verdict>,
+    ended: BTreeMap<Unit, UnitVerdict>,
 }
 
 impl Progress<'_> {
@@ -96,7 +96,7 @@ impl Progress<'_> {
     }
 
     fn has_failure(&self) -> bool {
-        self.ended.values().any(|verdict| *verdict == Verdict::Failed)
+        self.ended.values().any(|verdict| *verdict == UnitVerdict::Failed)
     }
 
     /// Enters the results that follow from the command's end. Returns the failure that belongs to no unit, if there is one.
@@ -107,10 +107,13 @@ impl Progress<'_> {
             End::Stopped => return Ok(None),
             End::Exited(status) if status.code() == Some(SKIPPED) => {
                 let reason = last_line.trim_start_matches("skipped: ");
-                return open.into_iter().try_for_each(|unit| self.enter(unit, Verdict::Skipped, reason)).map(|()| None);
+                return open
+                    .into_iter()
+                    .try_for_each(|unit| self.enter(unit, UnitVerdict::Skipped, reason))
+                    .map(|()| None);
             }
             End::Exited(status) if status.success() && part.is_one_unit() => {
-                return open.into_iter().try_for_each(|unit| self.enter(unit, Verdict::Passed, "")).map(|()| None);
+                return open.into_iter().try_for_each(|unit| self.enter(unit, UnitVerdict::Passed, "")).map(|()| None);
             }
             End::Exited(status) if open.is_empty() && (status.success() || self.has_failure()) => return Ok(None),
             End::Exited(status) => format!("the command ended with {status}"),
@@ -122,14 +125,14 @@ impl Progress<'_> {
         if guilty.is_empty() {
             return Ok(Some(format!("The part {} failed outside its units: {what}.", part.name)));
         }
-        guilty.into_iter().try_for_each(|(unit, _)| self.enter(unit, Verdict::Failed, &what)).map(|()| None)
+        guilty.into_iter().try_for_each(|(unit, _)| self.enter(unit, UnitVerdict::Failed, &what)).map(|()| None)
     }
 
     fn list_open(&self) -> Vec<Unit> {
         self.batch.units.iter().filter(|unit| !self.ended.contains_key(unit)).cloned().collect()
     }
 
-    fn enter(&mut self, unit: Unit, verdict: Verdict, reason: &str) -> Result<(), Error> {
+    fn enter(&mut self, unit: Unit, verdict: UnitVerdict, reason: &str) -> Result<(), Error> {
         let took = self.running.remove(&unit).map(|start| start.elapsed()).unwrap_or_default();
         println!("{:>7} in {:>4} s  {unit}", verdict.word(), took.as_secs());
         self.last_event = Instant::now();

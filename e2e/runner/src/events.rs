@@ -2,12 +2,12 @@
 
 use serde::Deserialize;
 
-use crate::record::Verdict;
+use crate::record::UnitVerdict;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     Started { unit: String },
-    Ended { unit: String, verdict: Verdict, reason: String },
+    Ended { unit: String, verdict: UnitVerdict, reason: String },
 }
 
 #[derive(Deserialize)]
@@ -41,9 +41,9 @@ pub(crate) fn parse(line: &[u8]) -> serde_json::Result<Option<Event>> {
     let verdict = match event {
         Kind::Started => return Ok(Some(Event::Started { unit })),
         Kind::Ignored => return Ok(None),
-        Kind::Ok => Verdict::Passed,
-        Kind::Failed => Verdict::Failed,
-        Kind::Skipped => Verdict::Skipped,
+        Kind::Ok => UnitVerdict::Passed,
+        Kind::Failed => UnitVerdict::Failed,
+        Kind::Skipped => UnitVerdict::Skipped,
     };
     Ok(Some(Event::Ended { unit, verdict, reason }))
 }
@@ -56,7 +56,7 @@ mod tests {
     fn the_lines_of_nextest_are_read() {
         let failed =
             br#"{"type":"test","event":"failed","name":"pgherd-e2e::e2e$alone::create","exec_time":1.5,"stdout":"no"}"#;
-        let ended = Event::Ended { unit: "alone::create".into(), verdict: Verdict::Failed, reason: String::new() };
+        let ended = Event::Ended { unit: "alone::create".into(), verdict: UnitVerdict::Failed, reason: String::new() };
         assert_eq!(parse(failed).unwrap(), Some(ended));
         assert_eq!(parse(br#"{"type":"suite","event":"ok","passed":1}"#).unwrap(), None);
         assert!(parse(b"no event").is_err());

@@ -36,7 +36,7 @@ use crate::{
     plan::Share,
     record::RecordFile,
     steps::Steps,
-    summary::Outcome,
+    summary::CheckOutcome,
 };
 
 /// The check stops its tests this long before its end, to let them clean up and to take the cluster down.
@@ -158,8 +158,8 @@ fn run_check(root: &Path, table: &[Part], options: &CheckOptions) -> Result<Exit
     let summary = Check::new(steps).run(&parts)?;
     println!("\n{summary}");
     Ok(match summary.outcome() {
-        Outcome::Passed => ExitCode::SUCCESS,
-        Outcome::Failed => ExitCode::FAILURE,
-        Outcome::Incomplete => ExitCode::from(3),
+        CheckOutcome::Passed => ExitCode::SUCCESS,
+        CheckOutcome::Failed => ExitCode::FAILURE,
+        CheckOutcome::Incomplete => ExitCode::from(3),
     })
 }

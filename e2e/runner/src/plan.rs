@@ -4,7 +4,7 @@ use std::{cmp::Reverse, collections::BTreeSet, str::FromStr, time::Duration};
 
 use crate::{
     part::Part,
-    record::{Entry, Record, Unit, Verdict},
+    record::{Entry, Record, Unit, UnitVerdict},
     sources::Sources,
 };
 
@@ -22,8 +22,8 @@ impl State {
     pub(crate) fn of(entry: Option<&Entry>, sources: &str) -> Self {
         match entry {
             None => Self::NeverRun,
-            Some(Entry { verdict: Verdict::Failed, .. }) => Self::Failed,
-            Some(Entry { verdict: Verdict::Skipped, .. }) => Self::Skipped,
+            Some(Entry { verdict: UnitVerdict::Failed, .. }) => Self::Failed,
+            Some(Entry { verdict: UnitVerdict::Skipped, .. }) => Self::Skipped,
             Some(entry) if entry.sources == sources => Self::Passed,
             Some(_) => Self::PassedEarlier,
         }
@@ -40,8 +40,10 @@ impl Listed<'_> {
     /// How much longer this unit makes a run. Only a pass tells that, because a failure may end early or wait for a timeout.
     fn estimate(&self, entry: Option<&Entry>) -> Duration {
         match entry {
-            Some(Entry { verdict: Verdict::Passed | Verdict::Flaky, took, .. }) if self.part.is_one_unit() => *took,
-            Some(Entry { verdict: Verdict::Passed | Verdict::Flaky, took, .. }) => *took / self.part.together,
+            Some(Entry { verdict: UnitVerdict::Passed | UnitVerdict::Flaky, took, .. }) if self.part.is_one_unit() => {
+                *took
+            }
+            Some(Entry { verdict: UnitVerdict::Passed | UnitVerdict::Flaky, took, .. }) => *took / self.part.together,
             _ => self.part.cost / u32::try_from(self.units.len()).unwrap_or(u32::MAX).max(1),
         }
     }
@@ -122,7 +124,7 @@ mod tests {
     };
 
     /// Lists the batches of a check in which each batch takes no time.
-    fn list_batches(results: &[(&str, &str, Verdict, &str, u64)], time_left: Duration) -> Vec<String> {
+    fn list_batches(results: &[(&str, &str, UnitVerdict, &str, u64)], time_left: Duration) -> Vec<String> {
         let parts = ["a", "b"].map(|name| Part::new(name, &[], 30, Work::Program { name: "faults", arguments: "" }));
         let list = |part| Listed { part, units: ["1", "2", "3"].map(|name| Unit::new(part.name, name)).to_vec() };
         let (listed, mut record) = ([list(&parts[0]), list(&parts[1])], Record::default());
@@ -142,19 +144,19 @@ mod tests {
     #[test]
     fn failed_units_come_first_then_missing_ones_and_then_outdated_ones() {
         let results = [
-            ("a", "1", Verdict::Passed, "old", 1),
-            ("a", "2", Verdict::Passed, "now", 1),
-            ("a", "3", Verdict::Skipped, "now", 1),
-            ("b", "2", Verdict::Failed, "old", 1),
+            ("a", "1", UnitVerdict::Passed, "old", 1),
+            ("a", "2", UnitVerdict::Passed, "now", 1),
+            ("a", "3", UnitVerdict::Skipped, "now", 1),
+            ("b", "2", UnitVerdict::Failed, "old", 1),
         ];
         assert_eq!(list_batches(&results, minutes(100)), ["b2", "b1b3", "a3", "a1"]);
     }
 
     #[test]
     fn a_unit_that_would_overrun_the_time_yields_to_shorter_ones() {
-        let results = [("b", "1", Verdict::Passed, "old", 9), ("b", "2", Verdict::Passed, "old", 2)];
+        let results = [("b", "1", UnitVerdict::Passed, "old", 9), ("b", "2", UnitVerdict::Passed, "old", 2)];
         assert_eq!(list_batches(&results, minutes(5)), ["b2"]);
-        assert!(list_batches(&[("a", "1", Verdict::Passed, "old", 0)], Duration::ZERO).is_empty());
+        assert!(list_batches(&[("a", "1", UnitVerdict::Passed, "old", 0)], Duration::ZERO).is_empty());
     }
 
     #[test]

@@ -42,7 +42,7 @@ impl fmt::Display for Unit {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum UnitVerdict {
     Passed,
     /// The unit passed after it had failed on the same sources.
     Flaky,
@@ -50,7 +50,7 @@ pub(crate) enum Verdict {
     Skipped,
 }
 
-impl Verdict {
+impl UnitVerdict {
     const ALL: [Self; 4] = [Self::Passed, Self::Flaky, Self::Failed, Self::Skipped];
 
     pub(crate) fn word(self) -> &'static str {
@@ -65,7 +65,7 @@ impl Verdict {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
-    pub(crate) verdict: Verdict,
+    pub(crate) verdict: UnitVerdict,
     /// The hash of the sources that the unit ran on.
     pub(crate) sources: String,
     pub(crate) took: Duration,
@@ -89,10 +89,10 @@ impl Record {
     pub(crate) fn enter(&mut self, unit: Unit, mut entry: Entry) {
         let earlier = self.0.get(&unit).filter(|earlier| earlier.sources == entry.sources);
         match (earlier, entry.verdict) {
-            (Some(earlier @ Entry { verdict: Verdict::Failed | Verdict::Flaky, .. }), Verdict::Passed) => {
-                (entry.verdict, entry.reason) = (Verdict::Flaky, earlier.reason.clone());
+            (Some(earlier @ Entry { verdict: UnitVerdict::Failed | UnitVerdict::Flaky, .. }), UnitVerdict::Passed) => {
+                (entry.verdict, entry.reason) = (UnitVerdict::Flaky, earlier.reason.clone());
             }
-            (Some(Entry { verdict: Verdict::Failed, .. }), Verdict::Skipped) => return,
+            (Some(Entry { verdict: UnitVerdict::Failed, .. }), UnitVerdict::Skipped) => return,
             _ => {}
         }
         let reason = entry.reason.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -123,7 +123,7 @@ fn parse_line(line: &str) -> Option<(Unit, Entry)> {
     let mut fields = line.splitn(6, '\t');
     let (unit, word) = (Unit::new(fields.next()?, fields.next()?), fields.next()?);
     let entry = Entry {
-        verdict: Verdict::ALL.into_iter().find(|verdict| verdict.word() == word)?,
+        verdict: UnitVerdict::ALL.into_iter().find(|verdict| verdict.word() == word)?,
         sources: fields.next()?.to_owned(),
         took: Duration::from_secs(fields.next()?.parse().ok()?),
         reason: fields.next().unwrap_or_default().to_owned(),
@@ -167,9 +167,9 @@ impl RecordFile {
 
 #[cfg(test)]
 mod tests {
-    use super::{Verdict::*, *};
+    use super::{UnitVerdict::*, *};
 
-    fn enter_all(results: &[(Verdict, &str)]) -> Verdict {
+    fn enter_all(results: &[(UnitVerdict, &str)]) -> UnitVerdict {
         let (mut record, unit) = (Record::default(), Unit::new("primary", "node-dead"));
         for &(verdict, sources) in results {
             let entry = Entry { verdict, sources: sources.into(), took: Duration::ZERO, reason: String::new() };

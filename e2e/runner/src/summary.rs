@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt};
 
 use crate::{
     plan::{Listed, State},
-    record::{Record, Verdict},
+    record::{Record, UnitVerdict},
     sources::Sources,
 };
 
@@ -17,7 +17,7 @@ const COLUMNS: [(State, &str); 5] = [
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum CheckOutcome {
     /// Every unit has passed on the present sources.
     Passed,
     /// A unit has failed, or a part could not run.
@@ -47,7 +47,7 @@ impl Summary {
                 let state = State::of(entry, sources.of(part));
                 *counts.entry(state).or_default() += 1;
                 *summary.total.entry(state).or_default() += 1;
-                if let Some(entry) = entry.filter(|entry| entry.verdict != Verdict::Passed) {
+                if let Some(entry) = entry.filter(|entry| entry.verdict != UnitVerdict::Passed) {
                     let reason = if entry.reason.is_empty() { String::new() } else { format!(" ({})", entry.reason) };
                     summary.findings.push(format!("{:7}  {unit}{reason}", entry.verdict.word()));
                 }
@@ -62,13 +62,13 @@ impl Summary {
         self.total.get(&state).copied().unwrap_or_default()
     }
 
-    pub(crate) fn outcome(&self) -> Outcome {
+    pub(crate) fn outcome(&self) -> CheckOutcome {
         if self.count(State::Failed) > 0 || !self.problems.is_empty() {
-            Outcome::Failed
+            CheckOutcome::Failed
         } else if self.total.keys().all(|state| *state == State::Passed) {
-            Outcome::Passed
+            CheckOutcome::Passed
         } else {
-            Outcome::Incomplete
+            CheckOutcome::Incomplete
         }
     }
 }
@@ -85,9 +85,9 @@ impl fmt::Display for Summary {
         }
         let (passed, all) = (self.count(State::Passed), self.total.values().sum::<usize>());
         let verdict = match self.outcome() {
-            Outcome::Passed => "has passed",
-            Outcome::Failed => "has FAILED",
-            Outcome::Incomplete => "is incomplete",
+            CheckOutcome::Passed => "has passed",
+            CheckOutcome::Failed => "has FAILED",
+            CheckOutcome::Incomplete => "is incomplete",
         };
         write!(out, "\nThe check {verdict}: {passed} of {all} units have passed on the present sources.")
     }

@@ -66,7 +66,7 @@ impl Seen {
 
 /// What to do about the Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Claim {
+pub enum LeaseAction {
     /// It is ours: renew it.
     Renew,
     /// It is free or has run out: take it.
@@ -77,13 +77,13 @@ pub enum Claim {
 
 /// Decides what to do.
 #[must_use]
-pub fn evaluate(seen: &Seen, identity: &str, now: Duration) -> Claim {
+pub fn evaluate(seen: &Seen, identity: &str, now: Duration) -> LeaseAction {
     if seen.holder == identity {
-        Claim::Renew
+        LeaseAction::Renew
     } else if seen.holder.is_empty() || now >= seen.expires {
-        Claim::Take
+        LeaseAction::Take
     } else {
-        Claim::Wait
+        LeaseAction::Wait
     }
 }
 
@@ -145,9 +145,9 @@ impl Elector {
         while self.leadership.paused_for() < LONGEST_PAUSE {
             ticks.tick().await;
             match self.keep().await {
-                Ok(Claim::Renew) => {}
+                Ok(LeaseAction::Renew) => {}
                 // Somebody else has held it: then this process does not, whatever its clock says.
-                Ok(Claim::Take | Claim::Wait) => break,
+                Ok(LeaseAction::Take | LeaseAction::Wait) => break,
                 Err(error) => tracing::warn!(error = error_chain(&error), "failed to hold the leader Lease"),
             }
         }
@@ -171,33 +171,33 @@ impl Elector {
 
     async fn take(&mut self) -> Result<(), LeaseError> {
         let (mut lease, claim) = self.read().await?;
-        if claim == Claim::Take {
+        if claim == LeaseAction::Take {
             let spec = lease.spec.get_or_insert_default();
             spec.holder_identity = Some(self.identity.clone());
             spec.lease_transitions = Some(spec.lease_transitions.map_or(0, |count| count.saturating_add(1)));
             spec.acquire_time = Some(MicroTime(Timestamp::now()));
         }
-        if claim == Claim::Wait { Ok(()) } else { self.write(lease).await }
+        if claim == LeaseAction::Wait { Ok(()) } else { self.write(lease).await }
     }
 
-    /// [`Claim::Renew`] unless the Lease names somebody else, or nobody.
-    async fn keep(&mut self) -> Result<Claim, LeaseError> {
+    /// [`LeaseAction::Renew`] unless the Lease names somebody else, or nobody.
+    async fn keep(&mut self) -> Result<LeaseAction, LeaseError> {
         if let Some(lease) = self.own.take() {
             self.write(lease).await?;
             if self.own.is_some() {
-                return Ok(Claim::Renew);
+                return Ok(LeaseAction::Renew);
             }
             // Somebody wrote to it meanwhile, or an answer to this process was lost: what is there says who holds it.
         }
         let (lease, claim) = self.read().await?;
-        if claim == Claim::Renew {
+        if claim == LeaseAction::Renew {
             self.write(lease).await?;
         }
         Ok(claim)
     }
 
     /// A Lease that does not exist is read as a free one without a version.
-    async fn read(&mut self) -> Result<(Lease, Claim), LeaseError> {
+    async fn read(&mut self) -> Result<(Lease, LeaseAction), LeaseError> {
         let (api, name) = (self.api.clone(), self.name.clone());
         let found = self.ask(|| api.get_opt(&name)).await?.map_err(LeaseError::Read)?;
         let lease = found.unwrap_or_else(|| Lease {

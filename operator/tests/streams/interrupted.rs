@@ -88,7 +88,7 @@ pub(crate) async fn restore_until(
 pub(crate) const NEVER: u64 = 101;
 
 /// A backup behind a proxy, and its restore in one go.
-struct Stage {
+struct RestoreSetup {
     dir: TempDir,
     _minio: Server,
     record: BackupRecord,
@@ -97,7 +97,7 @@ struct Stage {
     expected: BTreeMap<PathBuf, Option<Vec<u8>>>,
 }
 
-impl Stage {
+impl RestoreSetup {
     async fn start(dir: TempDir, options: impl FnOnce(ClusterLocation) -> BackupOptions) -> Self {
         let minio = Server::start_for_proxy(dir.path()).await;
         let progress = watch::Sender::new(BackupProgress::default());
@@ -158,7 +158,7 @@ fn list_tree(folder: &Path) -> Vec<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_an_interruption_at_nine_tenths_at_most_a_quarter_is_fetched_again() {
-    let stage = Stage::with_noise(100, true).await;
+    let stage = RestoreSetup::with_noise(100, true).await;
     let target = stage.dir.path().join("pgdata");
     assert!(restore_until(&stage.location, &target, None, 90).await);
     assert!(stage.take_asked() >= 90 && !target.join("global/pg_control").exists());
@@ -171,7 +171,7 @@ async fn after_an_interruption_at_nine_tenths_at_most_a_quarter_is_fetched_again
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow"]
 async fn the_command_continues_after_sigkill_and_refuses_the_folder_for_another_backup() {
-    let stage = Stage::with_noise(100, false).await;
+    let stage = RestoreSetup::with_noise(100, false).await;
     let (target, file) = (stage.dir.path().join("pgdata"), stage.dir.path().join("location.json"));
     // Every answer breaks off in its middle, and no request is answered once most frames are written.
     let slow = Proxy::start(&stage.location.cluster.store.endpoint);
@@ -221,7 +221,7 @@ impl LastStep for Interruption {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_ends_in_its_last_step_is_continued_and_no_change_hides_behind_a_touched_journal() {
-    let stage = Stage::with_noise(22, false).await;
+    let stage = RestoreSetup::with_noise(22, false).await;
     let (target, store) = (stage.dir.path().join("pgdata"), ObjectStore::connect(&stage.location.cluster.store).await);
     let settings = RestoreSettings { continues: true, ..RestoreSettings::default() };
     let interrupt = async || {
@@ -318,7 +318,7 @@ impl Mishap {
     }
 }
 
-fn interrupt_at_drawn_points(runtime: &Runtime, stage: &Stage, cases: u32) {
+fn interrupt_at_drawn_points(runtime: &Runtime, stage: &RestoreSetup, cases: u32) {
     let interruptions = prop::collection::vec((1u64..100, draw_mishap()), 1..4);
     let config = Config { cases, max_shrink_iters: 20, failure_persistence: None, ..Config::default() };
     let outcome = TestRunner::new(config).run(&interruptions, |interruptions| {
@@ -342,7 +342,7 @@ fn interrupt_at_drawn_points(runtime: &Runtime, stage: &Stage, cases: u32) {
 #[test]
 fn a_restore_that_is_interrupted_at_drawn_points_gives_the_same_bytes() {
     let runtime = Runtime::new().unwrap();
-    interrupt_at_drawn_points(&runtime, &runtime.block_on(Stage::with_noise(22, false)), 5);
+    interrupt_at_drawn_points(&runtime, &runtime.block_on(RestoreSetup::with_noise(22, false)), 5);
 }
 
 #[test]
@@ -352,7 +352,7 @@ fn a_real_data_directory_that_is_interrupted_at_drawn_points_gives_the_same_byte
     let (server, pair) = (Postgres::create(dir.path(), "primary", 1), Pair::make(dir.path(), "identity"));
     server.fill_with_noise(5_000);
     let options = |place| BackupOptions::new(server.connect(), with_keys(&place, &[&pair], Some(&pair.file)));
-    let stage = runtime.block_on(Stage::start(dir, options));
+    let stage = runtime.block_on(RestoreSetup::start(dir, options));
     interrupt_at_drawn_points(&runtime, &stage, 24);
     // The server must stop before its folder is deleted.
     drop(server);

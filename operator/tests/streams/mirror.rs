@@ -46,13 +46,13 @@ use crate::{
 on_each_server!(after_killed_runs_and_the_loss_of_the_first_store_the_promised_time_is_restored);
 
 /// A database with its first store, and a mirror.
-struct Stage {
+struct MirroredDatabase {
     server: Postgres,
     second: Server,
     site: Site,
 }
 
-impl Stage {
+impl MirroredDatabase {
     async fn new(brand: Brand) -> Self {
         let site = Site::new().await;
         let folder = site.dir.path().join("second");
@@ -128,7 +128,7 @@ async fn kill_at_write(config: &MirrorJobConfig, number: usize) {
 }
 
 async fn after_killed_runs_and_the_loss_of_the_first_store_the_promised_time_is_restored(brand: Brand) {
-    let mut stage = Stage::new(brand).await;
+    let mut stage = MirroredDatabase::new(brand).await;
     stage.server.fill_with_noise(12_000);
     let mut made = Vec::new();
     for round in 0..8 {
@@ -150,7 +150,7 @@ async fn after_killed_runs_and_the_loss_of_the_first_store_the_promised_time_is_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_store_has_its_own_retention_and_a_short_one_tears_no_gap_into_the_mirror() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     let mut made = vec![stage.back_up().await];
     let earliest = run(&stage.config(None)).await.unwrap().earliest_time;
     for _ in 0..2 {
@@ -177,7 +177,7 @@ async fn each_store_has_its_own_retention_and_a_short_one_tears_no_gap_into_the_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn new_wal_reaches_the_mirror_while_a_backup_is_copied() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     stage.back_up().await;
     let mut config = stage.config(None);
     run(&config).await.unwrap();
@@ -208,7 +208,7 @@ async fn new_wal_reaches_the_mirror_while_a_backup_is_copied() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nightly_backups_do_not_push_a_monthly_one_out_of_the_mirror() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     let (marks, monthly) = (stage.server.sql(MARKS), stage.back_up().await);
     let [first, second] = [stage.back_up().await, stage.back_up().await];
     let mut schedules = vec![(monthly.as_str(), "monthly"), (&first, "nightly"), (&second, "nightly")];
@@ -234,7 +234,7 @@ async fn nightly_backups_do_not_push_a_monthly_one_out_of_the_mirror() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_is_refused_if_it_is_the_first_store_or_belongs_to_another_cluster() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     let made = [stage.back_up().await, stage.back_up().await];
     let first = &stage.site.location.store;
     let alias = StoreConfig { endpoint: Proxy::start(&stage.site.minio.http_endpoint()).endpoint, ..first.clone() };
@@ -252,7 +252,7 @@ async fn a_mirror_is_refused_if_it_is_the_first_store_or_belongs_to_another_clus
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_may_be_another_prefix_of_the_first_store_s_bucket() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     let made = [stage.back_up().await, stage.back_up().await];
     let first = &stage.site.location.store;
     let beside = StoreConfig { prefix: format!("{}-mirror", first.prefix), ..first.clone() };
@@ -264,7 +264,7 @@ async fn a_mirror_may_be_another_prefix_of_the_first_store_s_bucket() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn encrypted_backups_are_mirrored_without_their_identity_and_a_lost_object_is_copied_again() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     let pair = Pair::make(stage.site.dir.path(), "identity");
     hand_over(&pair.file);
     stage.site.location = with_keys(&stage.site.location, &[&pair], Some(&pair.file));
@@ -287,7 +287,7 @@ async fn encrypted_backups_are_mirrored_without_their_identity_and_a_lost_object
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_window_leaves_out_a_backup_with_tablespaces_as_that_of_the_first_store_does() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     stage.server.make_tablespace(stage.site.dir.path());
     stage.back_up().await;
     let summary = run(&stage.config(None)).await.unwrap();
@@ -296,7 +296,7 @@ async fn the_window_leaves_out_a_backup_with_tablespaces_as_that_of_the_first_st
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mirror_follows_takeovers_and_a_displaced_cluster_changes_nothing_in_it() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     let made = [stage.back_up().await, stage.back_up().await];
     run(&stage.config(None)).await.unwrap();
     let (store, location, mut origin) = (&stage.site.store, &stage.site.location, None);

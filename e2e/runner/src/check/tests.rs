@@ -18,8 +18,8 @@ use crate::{
     part::{Work, minutes},
     plan::State,
     process::POLL,
-    record::Verdict,
-    summary::Outcome,
+    record::UnitVerdict,
+    summary::CheckOutcome,
 };
 
 /// Its units are `a`, `b` and `c`. The file `state/UNIT` can make one fail, hang or crash.
@@ -90,7 +90,7 @@ impl Checkout {
         (summary, fs::read_to_string(root.join("state/ran")).unwrap())
     }
 
-    fn read_verdict(&self, unit: &str) -> Option<Verdict> {
+    fn read_verdict(&self, unit: &str) -> Option<UnitVerdict> {
         let record = RecordFile::in_checkout(self.folder.path()).read().unwrap();
         record.get(&Unit::new("letters", unit)).map(|entry| entry.verdict)
     }
@@ -104,12 +104,15 @@ fn letters() -> [Part; 1] {
 fn a_second_check_runs_nothing_until_the_code_changes() {
     let checkout = Checkout::new();
     let (summary, ran) = checkout.check(&letters());
-    assert_eq!((summary.outcome(), ran.as_str()), (Outcome::Passed, "abc"));
+    assert_eq!((summary.outcome(), ran.as_str()), (CheckOutcome::Passed, "abc"));
     checkout.write("README.md", "A page.");
     assert_eq!(checkout.check(&letters()).1, "");
     checkout.write("code.rs", "fn main() {}");
     let (summary, ran) = checkout.check_within(&letters(), Duration::ZERO);
-    assert_eq!((summary.outcome(), summary.count(State::PassedEarlier), ran.as_str()), (Outcome::Incomplete, 3, ""));
+    assert_eq!(
+        (summary.outcome(), summary.count(State::PassedEarlier), ran.as_str()),
+        (CheckOutcome::Incomplete, 3, "")
+    );
     assert_eq!(checkout.check(&letters()).1, "abc");
 }
 
@@ -118,7 +121,7 @@ fn a_failure_fails_the_check_and_a_later_pass_is_shown_as_flaky() {
     let checkout = Checkout::new();
     checkout.write("state/b", "fail");
     let (summary, ran) = checkout.check(&letters());
-    assert_eq!((summary.outcome(), summary.count(State::Passed), ran.as_str()), (Outcome::Failed, 2, "abc"));
+    assert_eq!((summary.outcome(), summary.count(State::Passed), ran.as_str()), (CheckOutcome::Failed, 2, "abc"));
     checkout.write("state/b", "pass");
     let (summary, ran) = checkout.check(&letters());
     assert_eq!(ran, "b");
@@ -145,12 +148,12 @@ fn an_interrupted_check_resumes_with_the_unit_that_was_running() {
         checkout.is_interrupted.store(true, Ordering::Relaxed);
         check.join().unwrap()
     });
-    assert_eq!((summary.outcome(), ran.as_str()), (Outcome::Incomplete, "-ab-"));
-    assert_eq!(["a", "b"].map(|unit| checkout.read_verdict(unit)), [Some(Verdict::Passed), None]);
+    assert_eq!((summary.outcome(), ran.as_str()), (CheckOutcome::Incomplete, "-ab-"));
+    assert_eq!(["a", "b"].map(|unit| checkout.read_verdict(unit)), [Some(UnitVerdict::Passed), None]);
     checkout.is_interrupted.store(false, Ordering::Relaxed);
     checkout.write("state/b", "pass");
     let (summary, ran) = checkout.check(&parts);
-    assert_eq!((summary.outcome(), ran.as_str()), (Outcome::Passed, "-bc-"));
+    assert_eq!((summary.outcome(), ran.as_str()), (CheckOutcome::Passed, "-bc-"));
 }
 
 #[test]
@@ -161,7 +164,7 @@ fn a_unit_that_hangs_or_crashes_fails_and_the_others_run_on_a_new_cluster() {
         let parts = letters().map(|part| Part { limit: Duration::from_secs(5), ..part.on(Cluster::Shared) });
         let (summary, ran) = checkout.check(&parts);
         assert_eq!((summary.count(State::Passed), ran.as_str()), (2, "-ab-c-"), "{trouble}");
-        assert_eq!(checkout.read_verdict("b"), Some(Verdict::Failed));
+        assert_eq!(checkout.read_verdict("b"), Some(UnitVerdict::Failed));
     }
 }
 
@@ -170,7 +173,7 @@ fn a_skipped_part_is_no_pass() {
     let parts =
         [("good", "true"), ("store", "./skip")].map(|(name, line)| Part::new(name, &[], 1, Work::Command(line)));
     let (summary, _) = Checkout::new().check(&parts);
-    assert_eq!((summary.outcome(), summary.count(State::Passed)), (Outcome::Incomplete, 1));
+    assert_eq!((summary.outcome(), summary.count(State::Passed)), (CheckOutcome::Incomplete, 1));
     assert!(summary.to_string().contains("skipped  store (no such store)"), "{summary}");
 }
 
@@ -179,7 +182,7 @@ fn a_command_that_reports_no_unit_is_no_pass() {
     let checkout = Checkout::new();
     checkout.write("program", "#!/bin/sh\necho a\n");
     let (summary, _) = checkout.check(&letters());
-    assert_eq!((summary.outcome(), summary.count(State::NeverRun)), (Outcome::Failed, 1));
+    assert_eq!((summary.outcome(), summary.count(State::NeverRun)), (CheckOutcome::Failed, 1));
 }
 
 #[test]
@@ -188,5 +191,5 @@ fn a_broken_build_fails_the_check_and_keeps_the_record() {
     checkout.check(&letters());
     checkout.write("state/broken", "");
     let (summary, ran) = checkout.check(&letters());
-    assert_eq!((summary.outcome(), summary.count(State::Passed), ran.as_str()), (Outcome::Failed, 3, ""));
+    assert_eq!((summary.outcome(), summary.count(State::Passed), ran.as_str()), (CheckOutcome::Failed, 3, ""));
 }

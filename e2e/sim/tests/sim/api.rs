@@ -164,7 +164,7 @@ async fn serve(world: Arc<World>, caller: Arc<Caller>, request: Request<Body>) -
     let exchange = timeout(Duration::from_secs(30), exchange(&world, &caller, &parts, &body));
     let answer = exchange.await.map_err(|_| broken("no connection"))??;
     match answer {
-        Outcome::Plain((code, value)) => {
+        ApiResponse::Plain((code, value)) => {
             let text = serde_json::to_vec(&value).map_err(io::Error::other)?;
             let body = Full::new(Bytes::from(text)).boxed_unsync();
             Response::builder()
@@ -173,7 +173,7 @@ async fn serve(world: Arc<World>, caller: Arc<Caller>, request: Request<Body>) -
                 .body(body)
                 .map_err(io::Error::other)
         }
-        Outcome::Watch(watch) => {
+        ApiResponse::Watch(watch) => {
             let frames = stream::unfold(watch, |mut watch| async move {
                 let line = watch.next().await?;
                 Some((Ok(Frame::data(line)), watch))
@@ -183,7 +183,7 @@ async fn serve(world: Arc<World>, caller: Arc<Caller>, request: Request<Body>) -
     }
 }
 
-enum Outcome {
+enum ApiResponse {
     Plain(Answer),
     Watch(Watching),
 }
@@ -193,7 +193,7 @@ async fn exchange(
     caller: &Arc<Caller>,
     parts: &http::request::Parts,
     body: &Bytes,
-) -> Result<Outcome, io::Error> {
+) -> Result<ApiResponse, io::Error> {
     // The names of Events are drawn from the machine's clock.
     let named = parts.uri.path().split_once("/events/").map_or(parts.uri.path(), |(before, _)| before);
     let query = parts.uri.query().unwrap_or_default();
@@ -220,9 +220,9 @@ async fn exchange(
     if trouble.fail_before > 0 && random.percent(trouble.fail_before) {
         return match random.between(0, 4) {
             0 => Err(broken("reset before")),
-            1 => Ok(Outcome::Plain(refusal(429, "TooManyRequests"))),
-            2 => Ok(Outcome::Plain(refusal(503, "ServiceUnavailable"))),
-            _ => Ok(Outcome::Plain(refusal(500, "InternalError"))),
+            1 => Ok(ApiResponse::Plain(refusal(429, "TooManyRequests"))),
+            2 => Ok(ApiResponse::Plain(refusal(503, "ServiceUnavailable"))),
+            _ => Ok(ApiResponse::Plain(refusal(500, "InternalError"))),
         };
     }
     if path.query.get("watch").is_some_and(|watch| watch == "true") {
@@ -234,16 +234,16 @@ async fn exchange(
         _ => None,
     };
     match admission {
-        Some(Admission::Refuses) => return Ok(Outcome::Plain(refusal(422, "Invalid"))),
+        Some(Admission::Refuses) => return Ok(ApiResponse::Plain(refusal(422, "Invalid"))),
         Some(Admission::Hangs) => {
             sleep(Duration::from_secs(10)).await;
-            return Ok(Outcome::Plain(refusal(500, "InternalError")));
+            return Ok(ApiResponse::Plain(refusal(500, "InternalError")));
         }
         None => {}
     }
     if let Some(name) = path.name.as_ref().filter(|_| path.query.contains_key("dryRun")) {
         let live = api.get(&path.plural, &path.namespace, name);
-        return Ok(Outcome::Plain(live.map_or_else(|| refusal(404, "NotFound"), |object| (200, object))));
+        return Ok(ApiResponse::Plain(live.map_or_else(|| refusal(404, "NotFound"), |object| (200, object))));
     }
     if is_write {
         die_if_due(caller, true).await;
@@ -261,12 +261,12 @@ async fn exchange(
         return if random.percent(50) {
             Err(broken("reset after"))
         } else {
-            Ok(Outcome::Plain(refusal(504, "Timeout")))
+            Ok(ApiResponse::Plain(refusal(504, "Timeout")))
         };
     }
     world.net.travel(random, API, caller.node).await;
     world.while_frozen(caller.node).await;
-    Ok(Outcome::Plain(answer))
+    Ok(ApiResponse::Plain(answer))
 }
 
 /// The caller dies at this write; it never gets an answer.
@@ -407,10 +407,10 @@ struct Watching {
     over: bool,
 }
 
-fn start_watch(world: &Arc<World>, caller: &Arc<Caller>, path: Path) -> Outcome {
+fn start_watch(world: &Arc<World>, caller: &Arc<Caller>, path: Path) -> ApiResponse {
     let version = path.query.get("resourceVersion").and_then(|version| version.parse().ok()).unwrap_or(0);
     let seconds = path.query.get("timeoutSeconds").and_then(|seconds| seconds.parse().ok()).unwrap_or(290);
-    Outcome::Watch(Watching {
+    ApiResponse::Watch(Watching {
         world: Arc::clone(world),
         caller: Arc::clone(caller),
         path,

@@ -141,7 +141,7 @@ impl State {
 
 /// What became of an insert.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum InsertOutcome {
     /// Committed and acknowledged.
     Acknowledged,
     /// Refused before anything was written.
@@ -466,12 +466,12 @@ impl Postgres {
     }
 
     /// One transaction. The caller has a session.
-    pub(crate) async fn insert(self: &Arc<Self>, id: u64) -> Outcome {
+    pub(crate) async fn insert(self: &Arc<Self>, id: u64) -> InsertOutcome {
         while self.halted.load(Ordering::SeqCst) && !self.is_stopped() {
             sleep(Duration::from_millis(100)).await;
         }
         if !self.answers() || !self.is_primary() || !self.admits.load(Ordering::SeqCst) {
-            return Outcome::Refused;
+            return InsertOutcome::Refused;
         }
         let bytes = match self.world.flushes_pages.load(Ordering::SeqCst) {
             true => PAGE_BYTES - self.with(|data| data.lsn_at(data.wal.len())).0 % PAGE_BYTES,
@@ -484,7 +484,7 @@ impl Postgres {
         self.poke();
         loop {
             if self.is_stopped() {
-                return Outcome::Unknown;
+                return InsertOutcome::Unknown;
             }
             let flushed = self.with(|data| data.flushed_lsn() >= lsn);
             if flushed && !self.halted.load(Ordering::SeqCst) && self.is_acknowledged(lsn) {
@@ -501,7 +501,7 @@ impl Postgres {
                 if let Some(local) = local {
                     self.world.check_acknowledged(id, local.term, &local.member, &self.pod);
                 }
-                return Outcome::Acknowledged;
+                return InsertOutcome::Acknowledged;
             }
             work.changed().await;
         }

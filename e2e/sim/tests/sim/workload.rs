@@ -17,7 +17,7 @@ use tokio::{
 
 use crate::{
     instance::Instance,
-    postgres::Outcome,
+    postgres::InsertOutcome,
     random::Random,
     scope::{CLIENTS, elapsed},
     world::World,
@@ -62,7 +62,7 @@ async fn write_through_service(client: Client) {
     while !world.is_quiet() {
         let Some(session) = connect(&client).await else { continue };
         while !world.is_quiet() {
-            if insert(&client, &session).await != Outcome::Acknowledged {
+            if insert(&client, &session).await != InsertOutcome::Acknowledged {
                 break;
             }
             sleep(Duration::from_millis(client.random.between(40, 120))).await;
@@ -92,45 +92,45 @@ async fn use_everywhere(world: Arc<World>) {
     }
 }
 
-async fn insert(client: &Client, to: &Arc<Instance>) -> Outcome {
+async fn insert(client: &Client, to: &Arc<Instance>) -> InsertOutcome {
     if client.world.idle_since.lock().unwrap().is_some() {
-        return Outcome::Refused;
+        return InsertOutcome::Refused;
     }
     let id = client.first + client.inserted.fetch_add(1, Ordering::SeqCst);
     let outcome = ask(client, to, id).await;
     let mut ledger = client.world.ledger.lock().unwrap();
     match outcome {
-        Outcome::Acknowledged => {
+        InsertOutcome::Acknowledged => {
             let now = elapsed();
             ledger.longest_gap = ledger.longest_gap.max(now.saturating_sub(ledger.last_acknowledged_at));
             ledger.last_acknowledged_at = now;
             ledger.acknowledged.insert(id, now);
         }
-        Outcome::Refused => {
+        InsertOutcome::Refused => {
             ledger.failed.insert(id);
         }
-        Outcome::Unknown => {
+        InsertOutcome::Unknown => {
             ledger.unknown.insert(id);
         }
     }
     outcome
 }
 
-async fn ask(client: &Client, to: &Arc<Instance>, id: u64) -> Outcome {
+async fn ask(client: &Client, to: &Arc<Instance>, id: u64) -> InsertOutcome {
     let (world, random) = (&client.world, &client.random);
     let there = to.scope.node;
     if timeout(TIMEOUT, world.net.travel(random, CLIENTS, there)).await.is_err() {
-        return Outcome::Unknown;
+        return InsertOutcome::Unknown;
     }
-    let Some(server) = to.server() else { return Outcome::Refused };
+    let Some(server) = to.server() else { return InsertOutcome::Refused };
     let (answer, answered) = oneshot::channel();
     to.scope.spawn(async move {
         // The client may have given up.
         let _ = answer.send(server.insert(id).await);
     });
-    let Ok(Ok(outcome)) = timeout(TIMEOUT, answered).await else { return Outcome::Unknown };
+    let Ok(Ok(outcome)) = timeout(TIMEOUT, answered).await else { return InsertOutcome::Unknown };
     if timeout(TIMEOUT, world.net.travel(random, there, CLIENTS)).await.is_err() {
-        return Outcome::Unknown;
+        return InsertOutcome::Unknown;
     }
     outcome
 }

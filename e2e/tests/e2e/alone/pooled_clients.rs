@@ -58,7 +58,7 @@ async fn meet_all(name: &str, routes: Routes) -> Result<()> {
         cluster.wait_ready(2).await?;
         psql(namespace, &cluster.primary().await?, "app", TABLES).await?;
         let pod = ClientsPod::start(client, namespace, "c", "none").await?;
-        let mut stage = Stage { cluster, pod, routes, run: 0 };
+        let mut stage = PoolerSetup { cluster, pod, routes, run: 0 };
         let mut wrong = Vec::new();
         for event in Event::ALL {
             let began = Instant::now();
@@ -75,14 +75,14 @@ async fn meet_all(name: &str, routes: Routes) -> Result<()> {
     .await
 }
 
-struct Stage {
+struct PoolerSetup {
     cluster: Cluster,
     pod: ClientsPod,
     routes: Routes,
     run: u32,
 }
 
-impl Stage {
+impl PoolerSetup {
     async fn meet(&mut self, event: Event) -> Result<Vec<Report>> {
         if event == Event::PoolerLost {
             self.cluster.patch(json!({"spec": {"pooler": {"instances": 2}}})).await?;

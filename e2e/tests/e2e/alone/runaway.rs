@@ -11,7 +11,7 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
-use self::workloads::{Outcome, Place, Workload};
+use self::workloads::{Workload, WorkloadHost, WorkloadOutcome};
 use crate::{alone_in_namespace, checks::claim, together::examples::read};
 
 /// A session that holds 10 MB, and does nothing wrong.
@@ -47,7 +47,7 @@ async fn on_request_the_guard_holds_with_cgroup_v2() -> Result<()> {
         let fitting = workloads::list_fitting(RELIABLE_FROM_MIB).into_iter().filter(is_short);
         let all = fitting.chain(workloads::list_excessive(RELIABLE_FROM_MIB));
         let mut wrong = Vec::new();
-        for workload in all.filter(|workload| workload.place == Place::Primary) {
+        for workload in all.filter(|workload| workload.place == WorkloadHost::Primary) {
             let (outcome, said) = run(&cluster, &workload).await?;
             println!("{}: {outcome:?}", workload.name);
             wrong.extend((outcome != workload.guarded).then(|| format!("{}: {outcome:?}: {said}", workload.name)));
@@ -134,15 +134,15 @@ async fn await_nobody_paused(cluster: &Cluster, pod: &str) -> Result<()> {
 }
 
 /// Returns the outcome, and the workload's error.
-async fn run(cluster: &Cluster, workload: &Workload) -> Result<(Outcome, String)> {
+async fn run(cluster: &Cluster, workload: &Workload) -> Result<(WorkloadOutcome, String)> {
     let instances = cluster.object().await?.spec.instances;
     let (pod, bystander) = until("a bystander in a ready cluster", TIMEOUT, async || {
-        let role = if workload.place == Place::Replica { "replica" } else { "primary" };
+        let role = if workload.place == WorkloadHost::Replica { "replica" } else { "primary" };
         let member = cluster.wait_ready(instances).await?.members.into_iter().find(|member| member.role == role);
         let pod = member.ok_or("no instance has that role")?.pod;
         let is_replica = psql(&cluster.namespace, &pod, "app", "SELECT pg_is_in_recovery()").await? == "t";
         let found = psql(&cluster.namespace, &pod, "app", FIND_BYSTANDER).await?;
-        if !found.is_empty() && is_replica == (workload.place == Place::Replica) {
+        if !found.is_empty() && is_replica == (workload.place == WorkloadHost::Replica) {
             return Ok(Polled::Done((pod, found)));
         }
         shell(cluster, &pod, &format!("exec 9>/tmp/bystander; flock -n 9 || exit 0; {BYSTANDER}"))
@@ -156,9 +156,9 @@ async fn run(cluster: &Cluster, workload: &Workload) -> Result<(Outcome, String)
         await_nobody_paused(cluster, &pod).await?;
     }
     let outcome = match (&result, survives) {
-        (_, false) => Outcome::EndsOthers,
-        (Ok(_), true) => Outcome::Completes,
-        (Err(_), true) => Outcome::FailsAlone,
+        (_, false) => WorkloadOutcome::EndsOthers,
+        (Ok(_), true) => WorkloadOutcome::Completes,
+        (Err(_), true) => WorkloadOutcome::FailsAlone,
     };
     Ok((outcome, result.err().map(|error| error.to_string()).unwrap_or_default()))
 }

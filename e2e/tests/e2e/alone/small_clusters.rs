@@ -1,6 +1,6 @@
 //! Clusters of one or two instances with the default settings, whose nodes fail.
 
-use pgherd_core::cluster::mark::{MARK_ANNOTATION, Mark};
+use pgherd_core::cluster::mark::{MARK_ANNOTATION, WalMark};
 use pgherd_e2e::{
     Result,
     advice::Advice,
@@ -17,7 +17,7 @@ use crate::{
     manifests,
 };
 
-async fn read_mark(cluster: &Cluster) -> Result<Mark> {
+async fn read_mark(cluster: &Cluster) -> Result<WalMark> {
     let lease = kubectl(&cluster.namespace, &["get", "lease", &cluster.name, "-o", "json"]).await?;
     let lease: serde_json::Value = serde_json::from_str(&lease)?;
     Ok(serde_json::from_str(lease["metadata"]["annotations"][MARK_ANNOTATION].as_str().ok_or("there is no mark")?)?)

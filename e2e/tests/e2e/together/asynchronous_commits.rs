@@ -1,6 +1,6 @@
 //! A replica that was away is stale also if all the commits that it has missed were asynchronous.
 
-use pgherd_core::cluster::mark::Mark;
+use pgherd_core::cluster::mark::WalMark;
 use pgherd_e2e::{
     Result,
     cluster::{Cluster, TIMEOUT},
@@ -24,7 +24,7 @@ async fn a_replica_that_has_missed_a_minute_of_asynchronous_commits_is_not_promo
         let left_at = position(namespace, "c-0").await?;
         let is_overdue = until("the mark to show what the replica has missed", TIMEOUT, async || {
             let text = kubectl(namespace, &["get", "lease", r"-ojsonpath={.items[*].metadata.annotations.pgherd\.dev/mark}"]).await?;
-            let missed = serde_json::from_str::<Mark>(&text)?.overdue.map_or(0, |point| point.lsn.bytes_since(left_at));
+            let missed = serde_json::from_str::<WalMark>(&text)?.overdue.map_or(0, |point| point.lsn.bytes_since(left_at));
             Ok(if missed > 1 << 20 { Polled::Done(()) } else { Polled::NotYet(text) })
         });
         tokio::select! {

@@ -2,7 +2,9 @@
 
 use pgherd_core::{
     agent_api::RecoveryTarget,
-    cluster::register::{CheckedRestore, Handover, Holder, MemberId, Register, RestoreMark, Term, UpgradeMark, Voter},
+    cluster::register::{
+        CheckedRestore, Handover, Holder, MemberId, Register, RestoreEntry, Term, UpgradeEntry, Voter,
+    },
     postgres::timeline::TimelineId,
 };
 
@@ -356,7 +358,7 @@ fn restoring(term: Option<u64>) -> Register {
         term: term.map(Term),
     };
     Register {
-        restore: Some(RestoreMark { id: "r".to_owned(), checked: Some(checked), rollback: None }),
+        restore: Some(RestoreEntry { id: "r".to_owned(), checked: Some(checked), rollback: None }),
         ..register(3, "c-1")
     }
 }
@@ -408,7 +410,7 @@ fn a_primary_stops_for_a_restore_even_where_nobody_could_take_over() {
 }
 
 fn upgrading(term: u64, holder: &str, former: Option<&str>) -> Register {
-    let mark = UpgradeMark {
+    let mark = UpgradeEntry {
         version: 17,
         term: Some(Term(term)),
         former_system_id: former.map(str::to_owned),
@@ -441,7 +443,7 @@ fn what_is_of_before_an_upgrade_is_replaced_once_the_image_is_the_next() {
     assert_eq!(decide(&register, &of("7"), &PostgresView::Stopped), build);
     let kept = Some(Voter { member: MemberId("m".to_owned()), pod: "c-1".to_owned() });
     let keeps =
-        Register { upgrade: register.upgrade.clone().map(|mark| UpgradeMark { kept, ..mark }), ..register.clone() };
+        Register { upgrade: register.upgrade.clone().map(|mark| UpgradeEntry { kept, ..mark }), ..register.clone() };
     assert!(matches!(decide(&keeps, &of("7"), &PostgresView::Stopped), LocalStep::Wait(_)), "the rollback");
     let upgraded = Register { holder: self::register(3, "c-1").holder, ..register };
     assert!(

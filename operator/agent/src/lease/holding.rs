@@ -10,7 +10,7 @@ use pgherd_core::{
     agent_api::InstanceConfig,
     cluster::{
         gate::Pass,
-        mark::Mark,
+        mark::WalMark,
         register::{LeaseView, Position, PrimaryStall, Register, Term},
     },
 };
@@ -105,7 +105,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn known_mark(lease: &LeaseView) -> Mark {
+fn known_mark(lease: &LeaseView) -> WalMark {
     lease.register.known_mark(lease.position.mark)
 }
 
@@ -213,7 +213,7 @@ impl Lease {
 
     /// What the Lease knows of the cluster's content, as last seen.
     #[must_use]
-    pub fn known_mark(&self) -> Mark {
+    pub fn known_mark(&self) -> WalMark {
         self.register.borrow().as_ref().map(|seen| known_mark(&seen.lease)).unwrap_or_default()
     }
 

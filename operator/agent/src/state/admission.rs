@@ -5,7 +5,7 @@ use tokio::sync::watch;
 use crate::base::clock::Boottime;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum AdmissionStage {
     Closed,
     /// Enough voters have everything; the configuration is to be written.
     Passed,
@@ -16,14 +16,14 @@ pub(crate) enum Stage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Entry {
     pub(crate) generation: u64,
-    stage: Stage,
+    stage: AdmissionStage,
     pub(crate) since: Boottime,
     waits_for: String,
 }
 
 impl Entry {
     pub(crate) fn is_closed(&self) -> bool {
-        self.stage == Stage::Closed
+        self.stage == AdmissionStage::Closed
     }
 }
 
@@ -46,28 +46,31 @@ impl Admission {
         self.entry.send_if_modified(|entry| {
             let new = entry.as_ref().is_none_or(|entry| entry.generation != generation);
             if new {
-                let stage = if opens_at_once() { Stage::Open } else { Stage::Closed };
+                let stage = if opens_at_once() { AdmissionStage::Open } else { AdmissionStage::Closed };
                 *entry = Some(Entry { generation, stage, since: Boottime::now(), waits_for });
             }
             new
         });
     }
 
-    pub(crate) fn stage(&self, generation: u64) -> Stage {
+    pub(crate) fn stage(&self, generation: u64) -> AdmissionStage {
         let entry = self.entry.borrow();
-        entry.as_ref().filter(|entry| entry.generation == generation).map_or(Stage::Closed, |entry| entry.stage)
+        entry
+            .as_ref()
+            .filter(|entry| entry.generation == generation)
+            .map_or(AdmissionStage::Closed, |entry| entry.stage)
     }
 
     /// Clients may be let in: pg_hba.conf is to be written in full.
     #[must_use]
     pub fn admits(&self, generation: u64) -> bool {
-        self.stage(generation) != Stage::Closed
+        self.stage(generation) != AdmissionStage::Closed
     }
 
     /// Clients are let in.
     #[must_use]
     pub fn is_open(&self, generation: u64) -> bool {
-        self.stage(generation) == Stage::Open
+        self.stage(generation) == AdmissionStage::Open
     }
 
     /// Returns once clients may be let in, or no server is started.
@@ -85,10 +88,10 @@ impl Admission {
 
     /// The configuration that lets clients in is in force; true when it was not before.
     pub fn note_open(&self, generation: u64) -> bool {
-        self.advance(generation, Stage::Passed, Stage::Open)
+        self.advance(generation, AdmissionStage::Passed, AdmissionStage::Open)
     }
 
-    pub(crate) fn advance(&self, generation: u64, from: Stage, to: Stage) -> bool {
+    pub(crate) fn advance(&self, generation: u64, from: AdmissionStage, to: AdmissionStage) -> bool {
         self.entry.send_if_modified(|entry| match entry {
             Some(entry) if entry.generation == generation && entry.stage == from => {
                 entry.stage = to;

@@ -21,11 +21,11 @@ const MOMENT: Duration = Duration::from_secs(3);
 pub struct MigrationMemory {
     pub(crate) maintenance: Option<Job<()>>,
     /// Whether the schemas could be loaded on trial.
-    pub(crate) trial: Option<Remembered<Verdict>>,
+    pub(crate) trial: Option<Remembered<AttemptVerdict>>,
     /// Why the last attempt to copy the schemas has failed. Its caller may have stopped waiting.
     pub(crate) copy_error: Option<String>,
     /// Whether the source could connect to this cluster.
-    pub(crate) failback: Option<Remembered<Verdict>>,
+    pub(crate) failback: Option<Remembered<AttemptVerdict>>,
     /// The findings that take long to make.
     pub(crate) preflight: Option<Remembered<Findings>>,
     pub(crate) proof: ProofMemory,
@@ -91,7 +91,7 @@ impl<T: Send + 'static> Job<T> {
 
 /// What an attempt has shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum AttemptVerdict {
     Works,
     /// With the reason for people.
     Fails(String),

@@ -13,7 +13,7 @@ use pgherd_core::{
     cluster::{
         absence::{BRIEF_ABSENCE_MS, LONG_ABSENCE_MS, StreamMeter, StreamingSample},
         lateness::LatenessMeter,
-        mark::{Mark, NewCommits},
+        mark::{NewCommits, WalMark},
         register::{MemberId, Position, Term},
         wal_rate::WalRate,
     },
@@ -95,7 +95,7 @@ pub struct Server {
     applied_roles: Mutex<Option<(u64, WantedRoles)>>,
     upstream_met_at: Mutex<Option<Boottime>>,
     diverged: AtomicBool,
-    mark: Mutex<Option<Mark>>,
+    mark: Mutex<Option<WalMark>>,
     stream_meter: Mutex<StreamMeter>,
     lateness: Mutex<LatenessMeter>,
     has_seen_primary: AtomicBool,
@@ -197,7 +197,7 @@ impl Server {
 
     /// The last mark of this instance as primary.
     #[must_use]
-    pub fn mark(&self) -> Option<Mark> {
+    pub fn mark(&self) -> Option<WalMark> {
         *lock(&self.mark)
     }
 
@@ -205,7 +205,7 @@ impl Server {
     #[must_use]
     pub fn find_commits_after(
         &self,
-        mark: Mark,
+        mark: WalMark,
         history: &TimelineHistory,
         end: Lsn,
         segment_bytes: u64,
@@ -218,7 +218,14 @@ impl Server {
 
     /// Takes the next mark from a sample of the primary of `term`. The first one continues `of_lease`. `is_stalled` says that nothing
     /// advances on that primary.
-    pub fn note_mark(&self, term: Term, of_lease: Mark, history: &TimelineHistory, sample: &Sample, is_stalled: bool) {
+    pub fn note_mark(
+        &self,
+        term: Term,
+        of_lease: WalMark,
+        history: &TimelineHistory,
+        sample: &Sample,
+        is_stalled: bool,
+    ) {
         let serves =
             matches!(self.role(), Some(Role::Primary { .. })) && sample.generation == self.postgres.generation();
         if !serves || sample.in_recovery {
@@ -250,7 +257,8 @@ impl Server {
         };
         let acknowledged = self.quorum().find_acknowledged(term, sample).and_then(to_point);
         let (flushed, next_xid) = (Some(flushed), sample.next_xid);
-        let next = Mark { term, flushed, acknowledged, streamed, overdue, committed, next_xid, ..Mark::default() };
+        let next =
+            WalMark { term, flushed, acknowledged, streamed, overdue, committed, next_xid, ..WalMark::default() };
         *lock(&self.mark) = Some(last.map_or(next, |last| last.followed_by(next)));
     }
 

@@ -10,7 +10,7 @@ use pgherd_core::{
     agent_api::CopyProgress,
     backup::{
         record::{BackupLocation, BackupRecord},
-        unfinished::{Course, Intent, Remains, Sequel, Stage, UnfinishedRestore, decide_sequel},
+        unfinished::{Course, Intent, Remains, RestoreStage, Sequel, UnfinishedRestore, decide_sequel},
     },
 };
 use tokio::sync::watch;
@@ -48,7 +48,7 @@ pub(super) fn take_up(layout: &Layout, intent: &Intent) -> Result<Sequel, Volume
     match sequel {
         Sequel::Anew => {
             pgdata::clear(layout)?;
-            note_stage(layout, intent, Stage::Download)?;
+            note_stage(layout, intent, RestoreStage::Download)?;
         }
         Sequel::Download => {}
         Sequel::Start | Sequel::Replay => remove_scratch(&layout.pgdata)?,
@@ -56,7 +56,7 @@ pub(super) fn take_up(layout: &Layout, intent: &Intent) -> Result<Sequel, Volume
     Ok(sequel)
 }
 
-pub(super) fn note_stage(layout: &Layout, intent: &Intent, stage: Stage) -> Result<(), VolumeError> {
+pub(super) fn note_stage(layout: &Layout, intent: &Intent, stage: RestoreStage) -> Result<(), VolumeError> {
     marker::note_restore(layout, Some(&UnfinishedRestore { intent: intent.clone(), stage }))
 }
 

@@ -150,7 +150,7 @@ mod tests {
     };
 
     use futures::future::BoxFuture;
-    use pgherd_core::cluster::register::{LeaseView, Position, RestoreMark};
+    use pgherd_core::cluster::register::{LeaseView, Position, RestoreEntry};
 
     use super::*;
     use crate::lease::store::MemoryRegister;
@@ -193,7 +193,7 @@ mod tests {
     async fn a_change_is_made_exactly_once_whether_the_request_or_its_answer_is_lost() {
         let count = |register: &Register| {
             let id = register.restore.as_ref().map(|mark| mark.id.clone()).unwrap_or_default() + "+";
-            Some(Register { restore: Some(RestoreMark { id, checked: None, rollback: None }), ..register.clone() })
+            Some(Register { restore: Some(RestoreEntry { id, checked: None, rollback: None }), ..register.clone() })
         };
         for first_write_arrives in [true, false] {
             let store = Lossy { register: Arc::default(), first_write_arrives, has_failed: AtomicBool::new(false) };

@@ -6,7 +6,7 @@ use pgherd_core::{
     agent_api::{Phase, WorkKind},
     cluster::{
         admission::may_wait_for,
-        mark::Mark,
+        mark::WalMark,
         register::{Position, Register, Term},
         switchover::may_cut_stop_short,
     },
@@ -408,7 +408,7 @@ fn find_shutdown(agent: &Agent, control: Option<&ControlData>) -> Option<Positio
         let end = WalPoint::before_record(control.timeline, control.checkpoint);
         let found = agent.server.find_commits_after(last, &history, end.lsn, control.segment_bytes);
         let [flushed, committed] = last.extend(&history, Some(end), found);
-        Mark { flushed, committed, is_final: true, ..last }
+        WalMark { flushed, committed, is_final: true, ..last }
     });
     Some(Position { mark, ..Position::end(control.checkpoint) })
 }

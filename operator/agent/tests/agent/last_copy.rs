@@ -13,7 +13,7 @@ use pgherd_backup::wal::{is_archived, missing_segments};
 use pgherd_core::{
     agent_api::{DivergentTail, InstanceStatus},
     cluster::{
-        mark::Mark,
+        mark::WalMark,
         register::{Register, Term},
         transitions::register_claimed,
     },
@@ -199,7 +199,7 @@ async fn a_promotion_skips_a_timeline_that_only_the_register_knows_so_that_its_c
     let first = cluster.start("c-0", "uid-0b");
     let member = wait_seal(&cluster, &first, 3).await.member;
     // As a forced failover does, this gives up what the winner lacks.
-    let mark = Some(Mark::of_new_data(Term(3)));
+    let mark = Some(WalMark::of_new_data(Term(3)));
     cluster.register.edit(|it| *it = Register { mark, ..register_claimed(it, "c-0", "uid-0b", &member) });
     wake(&[&first]).await;
     let status = wait_for(&first, "primary", |status| status.is_primary && status.admits_clients).await;

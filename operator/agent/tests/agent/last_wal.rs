@@ -4,7 +4,7 @@ use pgherd_agent::archive::store_access::own_location;
 use pgherd_core::{
     agent_api::{Bootstrap, RecoveryTarget, WalJudge},
     backup::record::{BackupLocation, ClusterLocation},
-    cluster::register::{Handover, UpgradeMark},
+    cluster::register::{Handover, UpgradeEntry},
     postgres::timeline::TimelineId,
 };
 use pgherd_test_kit::{
@@ -131,7 +131,7 @@ async fn a_major_upgrade_does_not_wait_for_the_store_and_the_old_archive_gets_th
     cluster.register.edit(|register| {
         register.handover = Some(Handover { target: None, reason: "major upgrade".to_owned(), demotion: None });
         register.upgrade =
-            Some(UpgradeMark { version: 99, term: None, former_system_id: None, kept: None, goes_back: false });
+            Some(UpgradeEntry { version: 99, term: None, former_system_id: None, kept: None, goes_back: false });
     });
     wake(&[&primary]).await;
     wait_released(&cluster).await;

@@ -1,4 +1,4 @@
-//! A backup's right to its id, from before the first byte of data to the moment in which it becomes visible: [`Claim::commit`] completes
+//! A backup's right to its id, from before the first byte of data to the moment in which it becomes visible: [`BackupClaim::commit`] completes
 //! `backup.json`.
 //!
 //! Two things make a process that was taken for dead harmless: the marker is its alone, and `backup.json` is an upload that was
@@ -32,7 +32,7 @@ use crate::{
 const BEGIN_ANEW_EVERY: Duration = Duration::from_secs(6 * 3600);
 
 /// A backup's right to its id, from before the first byte of data to the record.
-pub(super) struct Claim<'a> {
+pub(super) struct BackupClaim<'a> {
     store: &'a ObjectStore,
     key: String,
     marker: Marker,
@@ -43,7 +43,7 @@ pub(super) struct Claim<'a> {
     begun_anew: AtomicBool,
 }
 
-impl<'a> Claim<'a> {
+impl<'a> BackupClaim<'a> {
     /// Takes the id, create-only, and begins the upload of the record.
     pub(super) async fn take(store: &'a ObjectStore, prefix: &str, marker: Marker) -> Result<Self, BackupError> {
         if !store.list(prefix).await?.is_empty() {
@@ -149,7 +149,7 @@ mod tests {
         "stopLsn":"0/2","startedAt":"","stoppedAt":"","archives":[],"manifestSha256":"","tarBytes":0,"storedBytes":0,
         "walSegmentBytes":16777216}"#;
 
-    async fn claim(store: &ObjectStore) -> Claim<'_> {
+    async fn claim(store: &ObjectStore) -> BackupClaim<'_> {
         let marker = Marker {
             id: "x".to_owned(),
             started_at: Timestamp::UNIX_EPOCH,
@@ -158,7 +158,7 @@ mod tests {
             owner: None,
             deleting: false,
         };
-        Claim::take(store, PREFIX, marker).await.unwrap()
+        BackupClaim::take(store, PREFIX, marker).await.unwrap()
     }
 
     fn record() -> BackupRecord {

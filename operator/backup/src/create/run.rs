@@ -17,7 +17,7 @@ use super::{
     abandoned::{SILENT_AGE, SweepScope, remove_failed, sweep_beside},
     archives::Archives,
     begin::{BackupIdentity, Begun},
-    claim::Claim,
+    claim::BackupClaim,
     interleave::Weaver,
     marker::Marker,
     memory::observe_peak_rss,
@@ -136,7 +136,7 @@ impl Run<'_> {
             owner: self.options.owner.clone(),
             deleting: false,
         };
-        let claim = Claim::take(self.store, self.prefix, marker).await?;
+        let claim = BackupClaim::take(self.store, self.prefix, marker).await?;
         let began = Instant::now();
         let own_id = identity.id.clone();
         let work = async {
@@ -190,7 +190,7 @@ impl Run<'_> {
     /// Does the work while the claim is renewed and what dead attempts left is removed.
     async fn beside_renewal<T>(
         &self,
-        claim: &Claim<'_>,
+        claim: &BackupClaim<'_>,
         location: &ClusterLocation,
         own_id: &str,
         work: impl Future<Output = Result<T, BackupError>>,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use pgherd_core::backup::record::BackupRecord;
 
-use super::segments::Place;
+use super::segments::ListedArchive;
 use crate::{
     catalog::{CatalogError, ReadableBackups, UnreadableBackup, read_record},
     format::names::{OWN_WAL_NAME, RECORD_NAME},
@@ -32,7 +32,7 @@ pub(super) struct KnownBackups {
 }
 
 impl KnownBackups {
-    pub(super) async fn update(&mut self, place: Place<'_>) -> Result<(), CatalogError> {
+    pub(super) async fn update(&mut self, place: ListedArchive<'_>) -> Result<(), CatalogError> {
         let later = self.folders.keys().find(|id| **id > self.read_again);
         if let Some(id) = later.or(self.folders.keys().next()).cloned() {
             self.folders.entry(id.clone()).and_modify(|folder| folder.objects.clear());
@@ -46,7 +46,7 @@ impl KnownBackups {
     }
 
     /// True if it found a new backup.
-    async fn list(&mut self, place: Place<'_>) -> Result<bool, CatalogError> {
+    async fn list(&mut self, place: ListedArchive<'_>) -> Result<bool, CatalogError> {
         let base = ObjectKind::BackupData.folder(place.location);
         let mut listed: BTreeMap<String, Vec<StoredObject>> = BTreeMap::new();
         for object in place.store.list_objects(&base).await? {
@@ -103,7 +103,7 @@ impl Folder {
 
 /// None if the record has been deleted since the listing.
 async fn observe_folder(
-    Place { store, location }: Place<'_>,
+    ListedArchive { store, location }: ListedArchive<'_>,
     id: &str,
     objects: Vec<StoredObject>,
 ) -> Result<Option<Folder>, CatalogError> {

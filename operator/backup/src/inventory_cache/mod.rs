@@ -20,7 +20,7 @@ use pgherd_core::{
 
 use self::{
     backups::KnownBackups,
-    segments::{KnownSegments, Place},
+    segments::{KnownSegments, ListedArchive},
 };
 use crate::{
     breaks::list_breaks,
@@ -64,7 +64,7 @@ impl InventoryCache {
         listing: &WalListing,
         damaged: BTreeSet<String>,
     ) -> Result<Judgement, ProofError> {
-        let (place, mut cache) = (Place { store, location }, Self::default());
+        let (place, mut cache) = (ListedArchive { store, location }, Self::default());
         cache.update_backups(place).await?;
         let segments = KnownSegments::adopt(place, listing).await.map_err(WalError::Store)?;
         cache.inventory.replace_segments(segments.readable(segment_bytes));
@@ -79,7 +79,7 @@ impl InventoryCache {
         location: &ClusterLocation,
         Archiver { history, archived, segment_bytes }: Archiver<'_>,
     ) -> Result<Judgement, ProofError> {
-        let place = Place { store, location };
+        let place = ListedArchive { store, location };
         self.update_backups(place).await?;
         let end = find_position(history.timeline, archived, segment_bytes);
         let newest = self.inventory.found.backups.last();
@@ -108,19 +108,22 @@ impl InventoryCache {
         self.segments.unfinished_at()
     }
 
-    async fn observe_exceptions(&self, Place { store, location }: Place<'_>) -> Result<Exceptions, WalError> {
+    async fn observe_exceptions(
+        &self,
+        ListedArchive { store, location }: ListedArchive<'_>,
+    ) -> Result<Exceptions, WalError> {
         Ok(Exceptions { breaks: list_breaks(store, location).await?, ..self.backups.exceptions() })
     }
 
     /// The backups, and the histories from the oldest backup's on.
-    async fn update_backups(&mut self, place: Place<'_>) -> Result<(), ProofError> {
+    async fn update_backups(&mut self, place: ListedArchive<'_>) -> Result<(), ProofError> {
         self.backups.update(place).await?;
         let (records, objects) = (self.backups.records(), self.backups.objects());
         self.inventory.replace_backups(place.store, place.location, records, objects).await?;
         Ok(self.update_histories(place).await?)
     }
 
-    async fn update_histories(&mut self, Place { store, location }: Place<'_>) -> Result<(), WalError> {
+    async fn update_histories(&mut self, ListedArchive { store, location }: ListedArchive<'_>) -> Result<(), WalError> {
         let listed = list_histories(store, location).await?;
         let oldest = self.inventory.found.backups.first().map(|backup| backup.timeline);
         let seen = Some((listed.iter().map(|(_, object)| object.clone()).collect(), oldest));

@@ -33,7 +33,7 @@ const END: Position = Position::MAX;
 
 /// The place in a store that is listed.
 #[derive(Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct ListedArchive<'a> {
     pub(super) store: &'a ObjectStore,
     pub(super) location: &'a ClusterLocation,
 }
@@ -75,7 +75,7 @@ pub(super) struct KnownSegments {
 
 impl KnownSegments {
     /// Takes a listing that somebody else has made.
-    pub(super) async fn adopt(place: Place<'_>, listing: &WalListing) -> Result<Self, StoreError> {
+    pub(super) async fn adopt(place: ListedArchive<'_>, listing: &WalListing) -> Result<Self, StoreError> {
         let known = Self { present: listing.segments(), cold: listing.cold().clone(), listed: END, ..Self::default() };
         Ok(Self { is_frozen: known.observe_frozen(place).await?, ..known })
     }
@@ -83,7 +83,7 @@ impl KnownSegments {
     /// Brings it up to date. All segments before `archived` have been archived, and the newest backup ends in `newest`.
     pub(super) async fn update(
         &mut self,
-        place: Place<'_>,
+        place: ListedArchive<'_>,
         archived: Position,
         newest: Position,
     ) -> Result<(), StoreError> {
@@ -115,7 +115,7 @@ impl KnownSegments {
     /// Lists so many pages, counted from the first one that names a segment. Returns where the next listing would go on.
     pub(super) async fn list(
         &mut self,
-        place: Place<'_>,
+        place: ListedArchive<'_>,
         from: Position,
         pages: usize,
     ) -> Result<Position, StoreError> {
@@ -129,7 +129,11 @@ impl KnownSegments {
     }
 
     /// Replaces what is known of the segments that the next page covers.
-    async fn list_page(&mut self, Place { store, location }: Place<'_>, pass: &mut Pass) -> Result<(), StoreError> {
+    async fn list_page(
+        &mut self,
+        ListedArchive { store, location }: ListedArchive<'_>,
+        pass: &mut Pass,
+    ) -> Result<(), StoreError> {
         let (folder, after) = (ObjectKind::Wal.folder(location), render_start(location, pass.from));
         let listing = Listing { prefix: &folder, after: after.as_deref(), ..Listing::default() };
         let (objects, token) = store.list_objects_page(listing, pass.token.clone()).await?;
@@ -156,7 +160,7 @@ impl KnownSegments {
     }
 
     /// Tries to read the oldest and the newest of the cold segments.
-    async fn observe_frozen(&self, Place { store, location }: Place<'_>) -> Result<bool, StoreError> {
+    async fn observe_frozen(&self, ListedArchive { store, location }: ListedArchive<'_>) -> Result<bool, StoreError> {
         let mut cold = self.cold.iter().cloned().flatten();
         for name in [cold.next(), cold.next_back()].into_iter().flatten().map(render_name) {
             let mut keys = [location.wal_key(&name), format!("{}{AGE_SUFFIX}", location.wal_key(&name))];

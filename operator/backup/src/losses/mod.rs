@@ -27,7 +27,7 @@ use serde::Serialize;
 pub(crate) use self::commit::Ending;
 pub use self::{
     archive::{Gap, GapCause, LossError, LossList, LossQuestion, list_losses},
-    places::Place,
+    places::Ctid,
     search::{Findings, Flaw, LossSearch, Wanted},
     surroundings::Surroundings,
 };
@@ -102,7 +102,7 @@ pub struct Loss {
     pub is_unlogged: bool,
     /// Where the deleted or updated rows were before. It is only known for a few rows, and only `with_neighbours`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub places: Option<Vec<Place>>,
+    pub places: Option<Vec<Ctid>>,
 }
 
 impl Loss {

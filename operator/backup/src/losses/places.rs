@@ -12,13 +12,13 @@ use crate::{
 
 /// The `ctid` of a version of a row: its page, and its item on that page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
-pub struct Place(pub u32, pub u16);
+pub struct Ctid(pub u32, pub u16);
 
 #[derive(Debug)]
 pub(super) enum RowChange {
-    Insert(Vec<Place>),
-    Delete(Place),
-    Update { old: Place, new: Place, changes_key: bool },
+    Insert(Vec<Ctid>),
+    Delete(Ctid),
+    Update { old: Ctid, new: Ctid, changes_key: bool },
 }
 
 impl RowChange {
@@ -26,12 +26,12 @@ impl RowChange {
     pub(super) fn read(record: &WholeRecord<'_>, operation: RowOperation) -> Option<Self> {
         let (page, item_at) = (record.block(0)?.number, |offset| Cursor::at(record.main_data, offset).u16());
         match operation {
-            RowOperation::Insert => Some(Self::Insert(vec![Place(page, item_at(0)?)])),
-            RowOperation::Delete => Some(Self::Delete(Place(page, item_at(DELETED_ITEM_AT)?))),
+            RowOperation::Insert => Some(Self::Insert(vec![Ctid(page, item_at(0)?)])),
+            RowOperation::Delete => Some(Self::Delete(Ctid(page, item_at(DELETED_ITEM_AT)?))),
             RowOperation::Update => Some(Self::Update {
                 // Block 1 is the page of the old row, if that is another page.
-                old: Place(record.block(1).map_or(page, |block| block.number), item_at(OLD_ITEM_AT)?),
-                new: Place(page, item_at(NEW_ITEM_AT)?),
+                old: Ctid(record.block(1).map_or(page, |block| block.number), item_at(OLD_ITEM_AT)?),
+                new: Ctid(page, item_at(NEW_ITEM_AT)?),
                 changes_key: record.main_data.get(OLD_BITS_AT)? & KEYS_UPDATED != 0,
             }),
             RowOperation::UpdateInPlace => None,
@@ -42,7 +42,7 @@ impl RowChange {
     pub(super) fn read_inserts(record: &WholeRecord<'_>) -> Option<Self> {
         let (page, mut cursor) = (record.block(0)?.number, Cursor::at(record.main_data, INSERTED_COUNT_AT));
         let (rows, is_new_page) = (cursor.u16()?, record.header.info & INIT_PAGE != 0);
-        let places = (1..=rows).map(|number| Some(Place(page, if is_new_page { number } else { cursor.u16()? })));
+        let places = (1..=rows).map(|number| Some(Ctid(page, if is_new_page { number } else { cursor.u16()? })));
         places.collect::<Option<_>>().map(Self::Insert)
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::{
     commit::Ending,
-    places::{Place, RowChange},
+    places::{Ctid, RowChange},
 };
 use crate::wal::RelationFile;
 
@@ -17,7 +17,7 @@ const MOST_ROWS: usize = 500_000;
 #[derive(Debug, Default)]
 pub(super) struct NewRows {
     /// The new rows of each watched file, with the transactions that inserted them. None if they were too many to follow.
-    files: HashMap<RelationFile, Option<HashMap<Place, u32>>>,
+    files: HashMap<RelationFile, Option<HashMap<Ctid, u32>>>,
     count: usize,
 }
 
@@ -74,12 +74,12 @@ mod tests {
     #[test]
     fn a_new_row_is_followed_through_updates_and_an_old_row_may_use_its_former_place() {
         let (mut rows, file) = (NewRows::default(), RelationFile { database: 5, number: 16_400 });
-        let update = |old, new| RowChange::Update { old: Place(0, old), new: Place(0, new), changes_key: false };
+        let update = |old, new| RowChange::Update { old: Ctid(0, old), new: Ctid(0, new), changes_key: false };
         rows.watch(file);
-        for change in [RowChange::Insert(vec![Place(0, 5)]), update(5, 6), update(1, 5)] {
+        for change in [RowChange::Insert(vec![Ctid(0, 5)]), update(5, 6), update(1, 5)] {
             assert!(!rows.follow(700, file, &change));
         }
-        let deletes = [2, 5, 6].map(|item| rows.follow(701, file, &RowChange::Delete(Place(0, item))));
+        let deletes = [2, 5, 6].map(|item| rows.follow(701, file, &RowChange::Delete(Ctid(0, item))));
         assert_eq!(deletes, [false, false, true]);
     }
 }

@@ -10,7 +10,7 @@ use super::{
     catalog::RelationChange,
     commit::Ending,
     marks::UndoMark,
-    places::{Place, RowChange},
+    places::{Ctid, RowChange},
     rows::{Relation, RelationKind},
 };
 use crate::wal::RelationFile;
@@ -28,8 +28,8 @@ pub(super) struct RowCounts {
     pub(super) moved: u64,
     /// It may have deleted a row that was inserted after the accident.
     pub(super) ends_new_row: bool,
-    deleted_places: Vec<Place>,
-    updated_places: Vec<Place>,
+    deleted_places: Vec<Ctid>,
+    updated_places: Vec<Ctid>,
 }
 
 impl RowCounts {
@@ -268,10 +268,10 @@ impl Work {
 }
 
 /// None unless the places of all `rows` are known.
-fn list_places(writers: &[(u32, RowCounts)], kind: LossKind, rows: u64) -> Option<Vec<Place>> {
+fn list_places(writers: &[(u32, RowCounts)], kind: LossKind, rows: u64) -> Option<Vec<Ctid>> {
     let places = writers.iter().flat_map(|(_, counts)| {
         if kind == LossKind::Deleted { &counts.deleted_places } else { &counts.updated_places }
     });
-    let places: Vec<Place> = places.copied().take(MOST_PLACES).collect();
+    let places: Vec<Ctid> = places.copied().take(MOST_PLACES).collect();
     (places.len() as u64 == rows).then_some(places)
 }

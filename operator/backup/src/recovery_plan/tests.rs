@@ -15,13 +15,13 @@ use crate::{
 const SEGMENT: u64 = 16 << 20;
 const SECOND: &str = "1\t0/5000100\tx\n# a comment\n";
 
-struct Place {
+struct FakeArchive {
     fake: FakeStore,
     store: ObjectStore,
     location: ClusterLocation,
 }
 
-impl Place {
+impl FakeArchive {
     async fn new() -> Self {
         let fake = FakeStore::start();
         Self { store: fake.connect().await, location: fake.location(), fake }
@@ -58,7 +58,7 @@ impl Place {
 
 #[tokio::test]
 async fn a_record_that_cannot_be_read_blocks_no_recovery_but_its_own() {
-    let place = Place::new().await;
+    let place = FakeArchive::new().await;
     let (good, bad) = (place.back_up(1, 1).await.id, place.back_up(1, 2).await.id);
     let unreadable = place.key(&bad, "backup.json");
     place.store.put(&unreadable, r#"{"format": 9}"#.into()).await.unwrap();
@@ -74,7 +74,7 @@ async fn a_record_that_cannot_be_read_blocks_no_recovery_but_its_own() {
 
 #[tokio::test]
 async fn an_older_backup_stands_in_for_an_incomplete_one_only_where_it_leads_to_the_same_data() {
-    let place = Place::new().await;
+    let place = FakeArchive::new().await;
     let (older, newer) = (place.back_up(1, 1).await.id, place.back_up(1, 3).await.id);
     place.store.delete(&place.key(&newer, "index.json.zst")).await.unwrap();
     assert!(place.plan("", RecoveryTarget::Latest).await.unwrap_err().contains("lacks its object index.json.zst"));
@@ -86,7 +86,7 @@ async fn an_older_backup_stands_in_for_an_incomplete_one_only_where_it_leads_to_
 #[tokio::test]
 async fn a_chain_that_is_unsound_or_lacks_the_double_room_yields_to_its_full_backup_and_the_wal() {
     const GIB: u64 = 1 << 30;
-    let place = Place::new().await;
+    let place = FakeArchive::new().await;
     let sized = |tar_bytes, record| {
         let base = ArchiveRecord { name: "base".into(), tablespace_path: String::new(), segments: vec![], tar_bytes };
         BackupRecord { tar_bytes, archives: vec![base], server_version: 170_013, ..record }
@@ -132,7 +132,7 @@ async fn a_chain_that_is_unsound_or_lacks_the_double_room_yields_to_its_full_bac
 
 #[tokio::test]
 async fn a_replay_needs_the_wal_from_the_backups_end_on_and_stops_at_the_first_hole() {
-    let place = Place::new().await;
+    let place = FakeArchive::new().await;
     let record = place.back_up(1, 3).await;
     let third = format!("{SECOND}\n2\t0/7000200\tx\n");
     place.store.put(&place.location.wal_key("00000003.history"), third.into()).await.unwrap();
@@ -153,7 +153,7 @@ async fn a_replay_needs_the_wal_from_the_backups_end_on_and_stops_at_the_first_h
 
 #[tokio::test]
 async fn refusals_say_what_helps() {
-    let mut place = Place::new().await;
+    let mut place = FakeArchive::new().await;
     assert!(place.plan("", RecoveryTarget::Latest).await.unwrap_err().contains("make a Backup"));
     let (target, timeline, now) = (RecoveryTarget::Latest, Some(TimelineId(2)), Timestamp::now());
     let in_place = RecoveryQuestion { timeline, ..RecoveryQuestion::new(target, now) };
@@ -169,7 +169,7 @@ async fn refusals_say_what_helps() {
 
 #[tokio::test]
 async fn a_backup_that_is_marked_for_deletion_is_refused_and_an_older_one_stands_in() {
-    let place = Place::new().await;
+    let place = FakeArchive::new().await;
     let (older, marked) = (place.back_up(1, 1).await.id, place.back_up(1, 3).await.id);
     place.archive(1, 1..4);
     let marker = format!(r#"{{"id":"{marked}","startedAt":"2026-11-22T02:00:00Z","archives":[],"deleting":true}}"#);
@@ -183,7 +183,7 @@ async fn a_backup_that_is_marked_for_deletion_is_refused_and_an_older_one_stands
 
 #[tokio::test]
 async fn a_late_promotion_of_a_displaced_cluster_does_not_capture_the_next_recovery() {
-    let place = Place::new().await;
+    let place = FakeArchive::new().await;
     let first = place.back_up(1, 3).await;
     for (timeline, text) in [(2, "1\t0/5000000\tx\n# pgherd origin new\n"), (3, "1\t0/5000100\tx\n")] {
         let key = place.location.wal_key(&format!("{}.history", TimelineId(timeline)));
@@ -201,7 +201,7 @@ async fn a_late_promotion_of_a_displaced_cluster_does_not_capture_the_next_recov
 /// How many history files are parsed to judge an archive, and to plan a recovery in it. Its backups all lie on the first of its
 /// timelines, and a lost segment keeps each from standing in for the newest.
 async fn count_parsed(backups: u64, timelines: u32) -> [usize; 2] {
-    let place = Place::new().await;
+    let place = FakeArchive::new().await;
     for number in 1..=backups {
         place.back_up(1, number).await;
     }
@@ -238,7 +238,7 @@ async fn a_listing_that_ends_early_never_shortens_a_recovery() {
 }
 
 async fn prove_with_short_listings(next: TimelineId) {
-    let place = Place::new().await;
+    let place = FakeArchive::new().await;
     place.back_up(1, 1).await;
     place.archive(1, 0..5);
     place.archive(next.0, 5..8);

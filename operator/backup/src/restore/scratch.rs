@@ -13,7 +13,7 @@ use pgherd_core::backup::record::BackupRecord;
 use super::{
     RestoreError,
     target::{read_subject, validate_space},
-    writers::{Claim, Writer},
+    writers::{DirectoryLock, Writer},
 };
 use crate::os;
 
@@ -28,7 +28,7 @@ pub(super) struct Scratch {
     /// A later attempt may use what this one leaves.
     continues: bool,
     /// Let go before the writer is gone.
-    _claim: Claim,
+    _claim: DirectoryLock,
     writer: Writer,
 }
 
@@ -90,7 +90,7 @@ impl Scratch {
             move |source| RestoreError::File { what, path, source }
         };
         let folder = name_folder(target).ok_or_else(|| RestoreError::NoRoomBeside(target.to_owned()))?;
-        let mut claim = Claim::take(&folder)?;
+        let mut claim = DirectoryLock::take(&folder)?;
         let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let create = |path: &Path| DirBuilder::new().recursive(true).mode(0o700).create(path);
         create(parent).map_err(failed("making", parent))?;

@@ -13,7 +13,7 @@ use std::{
 use super::{
     RestoreError,
     journal::{JOURNAL_NAME, Subject},
-    writers::{Claim, Writer},
+    writers::{DirectoryLock, Writer},
 };
 use crate::{
     format::tar::validate_path,
@@ -59,7 +59,7 @@ pub(crate) struct Target {
     /// That of the directory, and those of its tablespaces.
     file_systems: Mutex<Vec<FileSystem>>,
     /// Let go before the writer is gone.
-    claim: Claim,
+    claim: DirectoryLock,
     writer: Writer,
 }
 
@@ -101,7 +101,8 @@ impl Target {
     }
 
     fn claim(root: &Path, writer: Writer) -> Result<Self, RestoreError> {
-        let target = Self { root: root.to_owned(), file_systems: Mutex::default(), claim: Claim::take(root)?, writer };
+        let target =
+            Self { root: root.to_owned(), file_systems: Mutex::default(), claim: DirectoryLock::take(root)?, writer };
         let made = DirBuilder::new().recursive(true).mode(0o700).create(root);
         made.map_err(|source| target.failed("making", root, source))?;
         target.watch_file_system(root)?;

@@ -85,13 +85,13 @@ fn claimed() -> MutexGuard<'static, BTreeSet<PathBuf>> {
 
 /// The right to write into a directory, which one at a time has.
 #[derive(Debug)]
-pub(super) struct Claim {
+pub(super) struct DirectoryLock {
     path: PathBuf,
     /// The directory, if it is locked against other processes.
     locked: Option<File>,
 }
 
-impl Claim {
+impl DirectoryLock {
     /// Takes it; it is let go when it is dropped.
     ///
     /// # Errors
@@ -116,7 +116,7 @@ impl Claim {
     }
 }
 
-impl Drop for Claim {
+impl Drop for DirectoryLock {
     fn drop(&mut self) {
         // Closing is not enough while a process that was just forked has the directory open too.
         if let Some(Err(error)) = self.locked.as_ref().map(File::unlock) {

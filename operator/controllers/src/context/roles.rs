@@ -16,7 +16,7 @@ const LONGEST_PAUSE_MS: u64 = 120_000;
 
 /// What came of declared roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum RolesVerdict {
     /// It waits; for people.
     Pending(String),
     /// A standby can't change its roles. It has written their Secrets, unless `message` says why not.
@@ -31,7 +31,7 @@ pub struct SpecVerdict {
     pub roles: Vec<ClusterRole>,
     /// The term whose primary was asked, if one served.
     pub term: Option<u64>,
-    pub verdict: Verdict,
+    pub verdict: RolesVerdict,
     /// Connection Secrets of databases' owners that don't exist.
     pub missing_secrets: Vec<String>,
 }

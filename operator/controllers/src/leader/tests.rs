@@ -21,16 +21,16 @@ fn seen(holder: &str) -> Seen {
 
 #[test]
 fn a_free_lease_is_taken_and_our_own_renewed() {
-    assert_eq!(evaluate(&seen(""), "me", 5 * SECOND), Claim::Take);
-    assert_eq!(evaluate(&seen("me"), "me", 5 * SECOND), Claim::Renew);
+    assert_eq!(evaluate(&seen(""), "me", 5 * SECOND), LeaseAction::Take);
+    assert_eq!(evaluate(&seen("me"), "me", 5 * SECOND), LeaseAction::Renew);
 }
 
 #[test]
 fn anothers_lease_is_waited_for_until_it_did_not_change_for_its_duration() {
     for (written, waited) in [(5, 5), (20, 20), (-1, 5), (3600, 40)] {
         let seen = Seen::update(None, &lease("other", "1", written), SECOND);
-        assert_eq!(evaluate(&seen, "me", waited * SECOND), Claim::Wait);
-        assert_eq!(evaluate(&seen, "me", (waited + 1) * SECOND), Claim::Take);
+        assert_eq!(evaluate(&seen, "me", waited * SECOND), LeaseAction::Wait);
+        assert_eq!(evaluate(&seen, "me", (waited + 1) * SECOND), LeaseAction::Take);
     }
 }
 
@@ -53,7 +53,7 @@ fn a_lease_is_looked_at_the_moment_it_runs_out_and_not_in_a_hurry_after_that() {
 
 #[test]
 fn a_process_of_the_same_pod_that_started_anew_is_somebody_else() {
-    assert_eq!(evaluate(&seen("pod/old"), "pod/new", 6 * SECOND), Claim::Wait);
+    assert_eq!(evaluate(&seen("pod/old"), "pod/new", 6 * SECOND), LeaseAction::Wait);
 }
 
 /// How long a request travels, and how long its answer does.

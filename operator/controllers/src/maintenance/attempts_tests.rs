@@ -31,7 +31,7 @@ fn time(minute: i64) -> String {
 }
 
 /// A weekly task, whose Jobs end at once.
-struct Stage {
+struct WeeklyTask {
     /// The task's field in the status.
     task: &'static str,
     schedule: Value,
@@ -42,7 +42,7 @@ struct Stage {
     condition: Option<Draft>,
 }
 
-impl Stage {
+impl WeeklyTask {
     fn new(task: &'static str, backup_every: i64) -> Self {
         let spec = json!({
             "clusterRef": {"name": "shop"}, "schedule": "0 * * * *",
@@ -146,7 +146,7 @@ fn failed(reason: &str, blames_backup: bool) -> Value {
 #[test]
 fn one_backup_is_downloaded_three_times_and_then_the_user_is_needed() {
     for outcome in [Value::Null, failed("NoSpace", false), failed("DumpFailed", false)] {
-        for mut stage in Stage::of_downloads(i64::MAX) {
+        for mut stage in WeeklyTask::of_downloads(i64::MAX) {
             assert_eq!(stage.run_until(5, &outcome), [0, 2]);
             assert_eq!(stage.urgency(), Urgency::Passing, "{:?}", stage.condition);
             assert_eq!(stage.run_until(3 * WEEK, &outcome), [6], "{}", stage.task);
@@ -161,7 +161,7 @@ fn hourly_backups_do_not_turn_a_failing_weekly_task_into_an_hourly_one() {
         (Value::Null, [0, 2, 6, WEEK + HOUR, 2 * WEEK + HOUR]),
         (failed("NoDatabase", true), [0, HOUR, 2 * HOUR, WEEK + 2 * HOUR, 2 * WEEK + 2 * HOUR]),
     ] {
-        for mut stage in Stage::of_downloads(HOUR) {
+        for mut stage in WeeklyTask::of_downloads(HOUR) {
             let starts = stage.run_until(3 * WEEK, &outcome);
             assert_eq!(starts[..5], expected, "{}", stage.task);
             assert_eq!((starts.len(), stage.urgency()), (5, Urgency::NeedsYou));
@@ -173,7 +173,7 @@ fn hourly_backups_do_not_turn_a_failing_weekly_task_into_an_hourly_one() {
 
 #[test]
 fn the_command_in_the_message_starts_one_more_run_each_time() {
-    for mut stage in Stage::of_downloads(i64::MAX) {
+    for mut stage in WeeklyTask::of_downloads(i64::MAX) {
         stage.run_until(2 * HOUR, &Value::Null);
         stage.follow_advice();
         assert_eq!(stage.run_until(9 * HOUR, &Value::Null), [2 * HOUR]);
@@ -188,7 +188,7 @@ fn the_command_in_the_message_starts_one_more_run_each_time() {
 fn a_store_that_is_unreachable_for_hours_uses_up_no_attempt() {
     let mut unreachable = failed("StoreUnreachable", false);
     unreachable["outcome"] = json!("notBegun");
-    for mut stage in Stage::of_downloads(i64::MAX) {
+    for mut stage in WeeklyTask::of_downloads(i64::MAX) {
         assert_eq!(stage.run_until(3 * HOUR, &unreachable), [0, 2, 6, 14, 30, 62, 122]);
         assert_eq!(stage.run_until(WEEK, &completed()).len(), 1);
     }
@@ -196,7 +196,7 @@ fn a_store_that_is_unreachable_for_hours_uses_up_no_attempt() {
 
 #[test]
 fn a_dump_without_some_databases_names_them_and_is_not_repeated() {
-    let (mut stage, mut partial) = (Stage::new("dump", HOUR), completed());
+    let (mut stage, mut partial) = (WeeklyTask::new("dump", HOUR), completed());
     partial["failed"] = json!({"count": 1, "databases": ["wiki"], "error": "a page is invalid"});
     assert_eq!(stage.run_until(2 * WEEK, &partial), [0, WEEK]);
     let message = stage.condition.clone().unwrap().message;
@@ -211,7 +211,7 @@ fn a_dump_without_some_databases_names_them_and_is_not_repeated() {
 #[test]
 fn a_failure_without_a_count_of_attempts_is_repeated() {
     for task in ["dump", "verification", "retention"] {
-        let mut stage = Stage::new(task, i64::MAX);
+        let mut stage = WeeklyTask::new(task, i64::MAX);
         *stage.status() = json!({
             "backup": "b0", "ranFor": "keepLast 2; b0", "lastSuccessTime": time(-WEEK), "lastRunTime": time(0),
             "nextRunTime": time(HOUR), "failures": 40,

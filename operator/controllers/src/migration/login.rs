@@ -10,7 +10,7 @@ use pgherd_crds::{PostgresCluster, v1alpha1::postgres_cluster::MigrationStatus};
 
 use super::{MigrationReconcileError, choose_goal};
 use crate::{
-    context::{Context, roles::Verdict},
+    context::{Context, roles::RolesVerdict},
     declared_roles::{ConnectionSecret, Declared},
     kubernetes::events::EventType,
     lifecycle::{ControllerTask, permit},
@@ -45,8 +45,8 @@ pub(super) async fn make_login(
     let why = match keep_roles(context, cluster, Asker::Cluster(&key(cluster)), vec![declared], RolesRequest::default())
         .await?
     {
-        Verdict::Pending(why) | Verdict::OnStandby { message: why, .. } => Some(why),
-        Verdict::Done(problems) => problems.into_iter().next().map(|problem| problem.message),
+        RolesVerdict::Pending(why) | RolesVerdict::OnStandby { message: why, .. } => Some(why),
+        RolesVerdict::Done(problems) => problems.into_iter().next().map(|problem| problem.message),
     };
     Ok(why.map_or(Ok(()), |why| Err(format!("{}: {why}", cluster.name_any()))))
 }
@@ -69,10 +69,10 @@ pub(super) async fn take_back(context: &Context, cluster: &PostgresCluster) -> R
         }
         verdict => verdict?,
     };
-    if part == Part::None && verdict == Verdict::Done(Vec::new()) {
+    if part == Part::None && verdict == RolesVerdict::Done(Vec::new()) {
         return Ok(Action::requeue(SELDOM));
     }
-    if let Verdict::Done(problems) = verdict
+    if let RolesVerdict::Done(problems) = verdict
         && let Some(problem) = problems.first()
     {
         let note =

@@ -35,14 +35,14 @@ fn cluster(mirror: &Value) -> PostgresCluster {
     cluster
 }
 
-struct Stage {
+struct MirrorSetup {
     cluster: PostgresCluster,
     settings: Settings,
     status: MirrorStatus,
     minute: i64,
 }
 
-impl Stage {
+impl MirrorSetup {
     fn new() -> Self {
         let cluster = cluster(&json!({"objectStore": azure()}));
         let settings = Settings::of(&cluster).unwrap().unwrap();
@@ -82,7 +82,7 @@ fn completed(gaps: u32) -> MirrorJobOutcome {
 
 #[test]
 fn a_failed_run_is_repeated_sooner_and_keeps_the_window_but_not_the_deadline_moving() {
-    let mut stage = Stage::new();
+    let mut stage = MirrorSetup::new();
     assert_eq!((stage.next_run(), stage.deadline()), (Some(0), at(75)));
     stage.end_run(5, completed(0));
     assert_eq!((stage.next_run(), stage.deadline()), (Some(20), at(80)));
@@ -102,7 +102,7 @@ fn a_failed_run_is_repeated_sooner_and_keeps_the_window_but_not_the_deadline_mov
 
 #[test]
 fn other_settings_start_a_run_at_once_and_another_store_has_no_window() {
-    let mut stage = Stage::new();
+    let mut stage = MirrorSetup::new();
     stage.end_run(5, completed(0));
     stage.change(&json!({"objectStore": azure(), "retention": {"keepLast": 3}}), 6);
     assert_eq!((stage.next_run(), stage.status.backups), (Some(6), Some(2)));
@@ -114,7 +114,7 @@ fn other_settings_start_a_run_at_once_and_another_store_has_no_window() {
 
 #[test]
 fn no_run_starts_for_a_suspended_cluster_or_before_there_is_a_backup() {
-    let mut stage = Stage::new();
+    let mut stage = MirrorSetup::new();
     stage.cluster.status.as_mut().unwrap().backup = None;
     assert_eq!(stage.next_run(), None);
     stage.end_run(5, completed(0));
@@ -138,7 +138,7 @@ fn a_wrong_setting_is_named() {
 
 #[test]
 fn the_job_gets_the_credentials_of_both_stores_and_no_encryption_identity() {
-    let Stage { cluster, settings, status, .. } = Stage::new();
+    let MirrorSetup { cluster, settings, status, .. } = MirrorSetup::new();
     let (config, owner) = (build_config(&cluster, &settings, &[]), cluster.controller_owner_ref(&()).unwrap());
     assert_eq!(config.location.store.encryption, None);
     let job = build_mirror_job(&cluster, owner, &settings, &status, &config, "pgherd:1").unwrap();
@@ -157,7 +157,7 @@ fn the_job_gets_the_credentials_of_both_stores_and_no_encryption_identity() {
 
 #[test]
 fn the_error_of_a_waiting_pod_ends_when_it_runs_and_that_of_a_failed_run_does_not() {
-    let mut stage = Stage::new();
+    let mut stage = MirrorSetup::new();
     stage.end_run(5, completed(0));
     let waiting = refuse(Some(stage.status.clone()), "no node has room".into(), at(20));
     assert_eq!(note_running(waiting).error, None);
@@ -167,7 +167,7 @@ fn the_error_of_a_waiting_pod_ends_when_it_runs_and_that_of_a_failed_run_does_no
 
 #[test]
 fn a_run_that_ended_in_the_future_delays_neither_the_next_run_nor_the_warning() {
-    let mut stage = Stage::new();
+    let mut stage = MirrorSetup::new();
     stage.end_run(900_000, completed(0));
     stage.change(&json!({"objectStore": azure()}), 10);
     assert_eq!((stage.next_run(), stage.deadline()), (Some(10), at(85)));

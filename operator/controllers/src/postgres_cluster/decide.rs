@@ -7,12 +7,12 @@ pub mod bootstrap;
 pub mod changes;
 pub mod demoted_restart;
 pub mod demotion;
+mod hung_primary;
 pub mod memory;
 pub mod pins;
 pub mod plan;
 pub mod routing;
 pub mod settle;
-mod stall;
 pub mod standby;
 mod unusable;
 pub mod voters;
@@ -34,7 +34,7 @@ use pgherd_crds::{Reason, names, v1alpha1::postgres_cluster::SynchronousMode};
 
 pub use self::{
     memory::{AwaitedWinner, Memory},
-    plan::{Action, Blocked, ChangeKind, Plan, Stall},
+    plan::{Action, Blocked, ChangeKind, Plan, StalledCondition},
     routing::RoleChange,
 };
 use super::{observe::Observed, validate::ValidatedCluster};
@@ -82,7 +82,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
         return plan;
     }
     if let Some(problem) = &observed.register_problem {
-        plan.stalled = Some(Stall::new(Reason::RegisterUnreadable, problem.as_str()));
+        plan.stalled = Some(StalledCondition::new(Reason::RegisterUnreadable, problem.as_str()));
         return plan;
     }
     let Some(lease) = observed.register.as_ref().map(|stored| &stored.view) else {
@@ -107,7 +107,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
     if is_changing {
         // A primary whose disk is dead can't stop cleanly for a restore or a demotion.
         if lease.register.awaits_restore() || lease.register.demotion().is_some() {
-            stall::plan_stall(&input, lease, observation, &mut plan);
+            hung_primary::plan_hung_primary(&input, lease, observation, &mut plan);
         }
         return plan;
     }
@@ -124,7 +124,7 @@ pub fn decide(cluster: &ValidatedCluster, observed: &Observed, memory: &mut Memo
         step => step,
     };
     plan_step(&input, step, &mut plan);
-    stall::plan_stall(&input, lease, observation, &mut plan);
+    hung_primary::plan_hung_primary(&input, lease, observation, &mut plan);
     changes::plan_behind_failover(&input, &mut memory.changes, &mut plan);
     demotion::plan_beginning(&input, memory, &mut plan);
     // The status measures the time without writes from the last reconcile that saw the primary serve.

@@ -30,7 +30,7 @@ pub const POOLER_FLAW: &str = "CVE-2026-145683";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Exemption {
-    pub stage: Stage,
+    pub stage: ExemptionStage,
     pub ingress: Ingress,
     /// The poolers that may run in mode `Transaction` on any version.
     pub flawed_poolers: BTreeSet<PoolerTarget>,
@@ -38,7 +38,7 @@ pub struct Exemption {
 
 /// Whether the exemption can still change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Stage {
+pub enum ExemptionStage {
     /// The cluster begins empty, and no primary has served yet.
     #[default]
     New,
@@ -75,12 +75,12 @@ impl Exemption {
 #[must_use]
 pub fn decide_exemption(cluster: &ValidatedCluster, facts: &ExemptionFacts) -> Exemption {
     let mut known = facts.recorded.clone().unwrap_or_else(|| presume(cluster, facts));
-    if known.stage == Stage::Serving {
+    if known.stage == ExemptionStage::Serving {
         // A pooler that is removed and added again is a new one.
         known.flawed_poolers.retain(|target| cluster.poolers.iter().any(|pooler| pooler.target == *target));
         return known;
     }
-    let is_inherited = known.stage == Stage::Inherited || facts.has_orphans || has_earlier_database(cluster);
+    let is_inherited = known.stage == ExemptionStage::Inherited || facts.has_orphans || has_earlier_database(cluster);
     // The clients of a migration's source will be led here.
     let source = facts.of_migration_source.as_ref();
     let ingress = if is_inherited || source.is_some_and(|source| source.ingress == Ingress::Open) {
@@ -99,9 +99,9 @@ pub fn decide_exemption(cluster: &ValidatedCluster, facts: &ExemptionFacts) -> E
         .collect();
     // A standby gets its poolers only with its promotion.
     let stage = match cluster.status.is_true(PRIMARY_AVAILABLE) && cluster.standby.is_none() {
-        true => Stage::Serving,
-        false if is_inherited => Stage::Inherited,
-        false => Stage::New,
+        true => ExemptionStage::Serving,
+        false if is_inherited => ExemptionStage::Inherited,
+        false => ExemptionStage::New,
     };
     Exemption { stage, ingress, flawed_poolers }
 }
@@ -112,7 +112,11 @@ fn presume(cluster: &ValidatedCluster, facts: &ExemptionFacts) -> Exemption {
     if !has_run || cluster.standby.is_some() {
         return Exemption::default();
     }
-    Exemption { stage: Stage::Serving, ingress: Ingress::Open, flawed_poolers: facts.pooling_transactions.clone() }
+    Exemption {
+        stage: ExemptionStage::Serving,
+        ingress: Ingress::Open,
+        flawed_poolers: facts.pooling_transactions.clone(),
+    }
 }
 
 /// With `restoreOnCreate: IfFound`, only the finished recovery tells.

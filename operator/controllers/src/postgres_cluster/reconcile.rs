@@ -12,7 +12,7 @@ use kube::{Resource, ResourceExt, runtime::controller::Action};
 use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, v1alpha1::postgres_cluster::ClusterDeletionPolicy};
 use pgherd_protocol::lease::StoredRegister;
 
-use self::stages::{ClusterReconcile, Outcome};
+use self::stages::{ClusterReconcile, ReconcileOutcome};
 use super::{
     build::BuildError,
     deletion::keep_claims,
@@ -112,7 +112,7 @@ async fn run_reconcile(
     // If that was cancelled, the published policy still holds.
     let deletion =
         deletion.or_else(|| Some(cluster.status.as_ref()?.effective.as_ref()?.deletion_policy)).unwrap_or_default();
-    let Outcome { mut status, executed, again_after, idle } =
+    let ReconcileOutcome { mut status, executed, again_after, idle } =
         follow_spec(context, cluster, &unread, watched, memory, now).await?;
     tell_deletion(&mut status, deletion);
     let (namespace, words) = (cluster.namespace().unwrap_or_default(), status.list_needs(now.wall));
@@ -130,7 +130,7 @@ async fn follow_spec(
     watched: Option<StoredRegister>,
     memory: &mut ClusterMemory,
     now: Now,
-) -> Result<Outcome, ReconcileError> {
+) -> Result<ReconcileOutcome, ReconcileError> {
     let references = observe_references(context, cluster);
     let presence =
         memory.missing.observe(&context.client, context.leadership.slowdown(), &put_back(cluster), now).await;
@@ -147,7 +147,7 @@ async fn follow_spec(
         Err(invalid) if invalid.is_passing() => {
             let status = build_waiting_status(cluster, Reason::WaitingForBackup, &invalid.to_string(), now);
             // All that it looks at is in memory.
-            return Ok(Outcome { status, executed: Ok(()), again_after: RECONCILE_INTERVAL, idle: None });
+            return Ok(ReconcileOutcome { status, executed: Ok(()), again_after: RECONCILE_INTERVAL, idle: None });
         }
         Err(invalid) => return Ok(stall(cluster, Reason::InvalidSpec, &invalid.to_string(), now)),
     };
@@ -176,9 +176,9 @@ async fn follow_spec(
 }
 
 /// Ends a reconcile in which there is nothing to work on.
-fn stall(cluster: &PostgresCluster, reason: Reason, message: &str, now: Now) -> Outcome {
+fn stall(cluster: &PostgresCluster, reason: Reason, message: &str, now: Now) -> ReconcileOutcome {
     let status = build_stalled_status(cluster, None, reason, message, now);
-    Outcome { status, executed: Ok(()), again_after: STALLED_INTERVAL, idle: None }
+    ReconcileOutcome { status, executed: Ok(()), again_after: STALLED_INTERVAL, idle: None }
 }
 
 /// What becomes of the volumes, which does not depend on the rest of the spec.

@@ -13,7 +13,7 @@ use super::{
 use crate::{
     condition::Status,
     connection_secret::asks_for_pooler,
-    context::{Context, roles::Verdict},
+    context::{Context, roles::RolesVerdict},
     control_loop::ReconcileFailure,
     declared_roles::Declared,
     kubernetes::{agent_client::AgentCallError, events::EventType, primary::find_primary},
@@ -75,8 +75,8 @@ pub async fn keep_roles(
     asker: Asker<'_>,
     declared: Vec<Declared>,
     mut request: RolesRequest,
-) -> Result<Verdict, RolesError> {
-    let waits = |why: &str| Ok(Verdict::Pending(why.to_owned()));
+) -> Result<RolesVerdict, RolesError> {
+    let waits = |why: &str| Ok(RolesVerdict::Pending(why.to_owned()));
     let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
     let cluster_uid = cluster.uid().unwrap_or_default();
     let (uid, of_tenant) = match asker {
@@ -143,7 +143,7 @@ pub async fn keep_roles(
     // A refusal needs a person now, and so comes before a wait.
     match problems.iter().find(|problem| is_held(problem)) {
         Some(held) if problems.iter().all(|problem| is_held(problem) || problem.is_warning()) => waits(&held.message),
-        _ => Ok(Verdict::Done(problems)),
+        _ => Ok(RolesVerdict::Done(problems)),
     }
 }
 
@@ -187,7 +187,7 @@ fn find_idle_setting(cluster: &PostgresCluster, role: &Declared) -> Option<Strin
 }
 
 /// A standby can't change its roles, but applications need their Secrets to read from it, and to start before a disaster.
-async fn write_secrets_ahead(secrets: &Secrets<'_>, declared: &[Declared]) -> Result<Verdict, RolesError> {
+async fn write_secrets_ahead(secrets: &Secrets<'_>, declared: &[Declared]) -> Result<RolesVerdict, RolesError> {
     let mut texts = Vec::new();
     for role in declared {
         match secrets.find_password(role).await? {
@@ -198,7 +198,7 @@ async fn write_secrets_ahead(secrets: &Secrets<'_>, declared: &[Declared]) -> Re
     }
     let has_secrets = texts.is_empty();
     texts.insert(0, "a standby has the roles of its source until it is promoted".to_owned());
-    Ok(Verdict::OnStandby { message: texts.join("; "), has_secrets })
+    Ok(RolesVerdict::OnStandby { message: texts.join("; "), has_secrets })
 }
 
 fn is_held(problem: &RoleProblem) -> bool {

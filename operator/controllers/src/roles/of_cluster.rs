@@ -15,7 +15,7 @@ use super::{
 use crate::{
     context::{
         Context,
-        roles::{SpecVerdict, Verdict},
+        roles::{RolesVerdict, SpecVerdict},
     },
     declared_roles::{Declared, declare_cluster_role},
     kubernetes::watched::Watched,
@@ -64,10 +64,10 @@ pub(super) async fn reconcile(
     context.roles.note_ca(&uid, ca);
     let mut verdict = match kept {
         Err(error) if roles.is_empty() && error.is_too_early() => return Ok(Action::requeue(LOOK_AGAIN)),
-        verdict => verdict.inspect_err(|error| note(Verdict::Pending(error_chain(error)), Vec::new()))?,
+        verdict => verdict.inspect_err(|error| note(RolesVerdict::Pending(error_chain(error)), Vec::new()))?,
     };
     let mut missing_secrets = Vec::new();
-    if let Verdict::Done(problems) = &mut verdict {
+    if let RolesVerdict::Done(problems) = &mut verdict {
         problems.retain(|problem| !problem.last_declarer.as_ref().is_some_and(|uid| is_postgres_role(&context, uid)));
         // A missing Secret makes the cluster unready, and no tenant may cause that by taking a name first.
         let has_problem = |role: &&Declared| problems.iter().any(|it| it.role == role.wanted.name && !it.is_foreign);
@@ -75,7 +75,7 @@ pub(super) async fn reconcile(
             missing_secrets.extend(find_missing_secrets(&context, cluster, role).await?);
         }
     }
-    let waits = matches!(verdict, Verdict::Pending(_)) && !roles.is_empty() && expects_primary(cluster);
+    let waits = matches!(verdict, RolesVerdict::Pending(_)) && !roles.is_empty() && expects_primary(cluster);
     note(verdict, missing_secrets);
     context.roles.note_undos(&uid, find_undos(cluster).cloned());
     Ok(Action::requeue(if waits { SOON } else { LOOK_AGAIN }))

@@ -21,7 +21,7 @@ use crate::{
     condition::stamp,
     context::{
         Context,
-        roles::{RoleInputs, Verdict},
+        roles::{RoleInputs, RolesVerdict},
     },
     declared_roles::{Declared, declare_role, has_owner},
     finalizer::{has_finalizer, set_finalizer},
@@ -122,7 +122,7 @@ async fn keep_role(
     }
     let request = RolesRequest { claimed: tenants::find_claims(context, cluster, role), ..RolesRequest::default() };
     let mut verdict = keep_roles(context, cluster, Asker::Role(role), vec![declared.clone()], request).await?;
-    if let (Verdict::Done(problems), Some(tenant)) = (&mut verdict, role.tenant()) {
+    if let (RolesVerdict::Done(problems), Some(tenant)) = (&mut verdict, role.tenant()) {
         problems.extend(
             tenants::find_network_hint(cluster, tenant).map(|hint| RoleProblem::new(name, Lack::Nothing, hint)),
         );
@@ -164,11 +164,11 @@ async fn finalize(
     {
         let request = RolesRequest { dropped: vec![name.clone()], ..RolesRequest::default() };
         let blocker = match keep_roles(context, &cluster, Asker::Role(role), Vec::new(), request).await? {
-            Verdict::Done(problems) => problems
+            RolesVerdict::Done(problems) => problems
                 .into_iter()
                 .find(|problem| !problem.is_warning())
                 .map(|problem| RoleState::Refused(Reason::DropBlocked, problem.message)),
-            Verdict::Pending(why) | Verdict::OnStandby { message: why, .. } => {
+            RolesVerdict::Pending(why) | RolesVerdict::OnStandby { message: why, .. } => {
                 Some(RoleState::Waiting(Reason::Pending, why))
             }
         };

@@ -13,7 +13,7 @@ use pgherd_crds::{
 
 use crate::{
     condition::Draft,
-    context::roles::Verdict,
+    context::roles::RolesVerdict,
     grace::is_stalled_by,
     lifecycle::{ControllerTask, Pause, permit},
 };
@@ -31,9 +31,9 @@ pub(super) enum RoleState {
 impl RoleState {
     /// A role is Ready if its cluster has no primary on purpose. Otherwise a GitOps tool would wait for it for ever, and would never apply
     /// the commit that wakes or promotes the cluster.
-    pub(super) fn of(verdict: Verdict, cluster: &PostgresCluster) -> Self {
+    pub(super) fn of(verdict: RolesVerdict, cluster: &PostgresCluster) -> Self {
         match verdict {
-            Verdict::Pending(why) => match permit(ControllerTask::Roles, cluster) {
+            RolesVerdict::Pending(why) => match permit(ControllerTask::Roles, cluster) {
                 Err(Pause::Hibernated) => {
                     Self::Ready(Reason::Hibernated, "the role is applied when the cluster wakes".into())
                 }
@@ -42,9 +42,9 @@ impl RoleState {
                 // A standby has yet to write the Secrets.
                 Err(Pause::Standby) | Ok(()) => Self::wait_for_cluster(why, cluster),
             },
-            Verdict::OnStandby { message, has_secrets: true } => Self::Ready(Reason::Standby, message),
-            Verdict::OnStandby { message, has_secrets: false } => Self::Refused(Reason::RoleRefused, message),
-            Verdict::Done(problems) => {
+            RolesVerdict::OnStandby { message, has_secrets: true } => Self::Ready(Reason::Standby, message),
+            RolesVerdict::OnStandby { message, has_secrets: false } => Self::Refused(Reason::RoleRefused, message),
+            RolesVerdict::Done(problems) => {
                 let mut texts: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
                 if !problems.iter().all(RoleProblem::is_warning) {
                     return Self::Refused(Reason::RoleRefused, texts.join("; "));
@@ -92,8 +92,8 @@ mod tests {
 
     #[test]
     fn a_role_is_ready_while_its_cluster_has_no_primary_on_purpose() {
-        let pending = || Verdict::Pending(String::new());
-        let on_standby = |has_secrets| Verdict::OnStandby { message: String::new(), has_secrets };
+        let pending = || RolesVerdict::Pending(String::new());
+        let on_standby = |has_secrets| RolesVerdict::OnStandby { message: String::new(), has_secrets };
         for (spec, verdict, expected) in [
             ("{instances: 0, storage: {size: 1Gi}}", pending(), (true, "Hibernated")),
             ("{instances: 0, retired: true, storage: {size: 1Gi}}", pending(), (true, "Retired")),
@@ -120,7 +120,7 @@ mod tests {
             status.observed_generation = Some(1);
             status.conditions =
                 stamp(&[], vec![Draft::new(STALLED, is_stalled, Reason::BackupsFound, "")], Some(1), now);
-            let drafts = RoleState::of(Verdict::Pending(String::new()), &cluster).list_conditions(&[], now);
+            let drafts = RoleState::of(RolesVerdict::Pending(String::new()), &cluster).list_conditions(&[], now);
             let found: Vec<_> =
                 stamp(&[], drafts, Some(1), now).iter().map(|c| format!("{}={}", c.type_, c.status)).collect();
             assert_eq!(found.join(" "), expected, "stalled: {is_stalled}, generation {generation}");

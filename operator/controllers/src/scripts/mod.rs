@@ -27,7 +27,7 @@ use crate::{
     context::{
         Context,
         declared_script::DeclaredScript,
-        roles::Verdict,
+        roles::RolesVerdict,
         scripts::{Answered, ScriptDatabases, ScriptsState, ScriptsVerdict},
     },
     kubernetes::{agent_client::AgentCallError, primary::find_primary, watched::Watched},
@@ -150,7 +150,7 @@ fn are_roles_applied(context: &Context, cluster: &PostgresCluster, term: Option<
     let found = context.roles.verdict(&uid).filter(|_| context.roles.has_seen_undos(&uid, find_undos(cluster)));
     roles.is_empty()
         || found.is_some_and(|found| {
-            found.roles == roles && found.term == term && matches!(found.verdict, Verdict::Done(_))
+            found.roles == roles && found.term == term && matches!(found.verdict, RolesVerdict::Done(_))
         })
 }
 

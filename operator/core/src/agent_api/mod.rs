@@ -68,8 +68,8 @@ pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRecord, ScriptRepe
 pub use slots::SlotState;
 pub use slowness::{SlowPart, Slowness};
 pub use standby::{
-    FollowerStage, FollowerStatus, PromotionTarget, Reached, Readiness, SourceServerConfig, StandbyConfig,
-    StreamReport, TokenState, Trouble, TroubleKind, Verdict,
+    FollowerStage, FollowerStatus, PromotionTarget, PromotionVerdict, Reached, Readiness, SourceServerConfig,
+    StandbyConfig, StreamReport, TokenState, Trouble, TroubleKind,
 };
 pub use status::{
     AppliedQuorum, CopyProgress, DivergentTail, InstanceStatus, Phase, PlainRefusals, Receiver, SourceReport, Standby,

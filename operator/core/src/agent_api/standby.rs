@@ -73,7 +73,7 @@ pub struct FollowerStatus {
     pub trouble: Option<Trouble>,
     /// The promotion target that it has read, and whether it meets that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub answer: Option<(PromotionTarget, Verdict)>,
+    pub answer: Option<(PromotionTarget, PromotionVerdict)>,
     /// The end of the WAL on a source server, while that server answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source_lsn: Option<Lsn>,
@@ -179,7 +179,7 @@ pub enum TroubleKind {
 /// Whether a follower meets a promotion target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Verdict {
+pub enum PromotionVerdict {
     /// It may be promoted.
     Met,
     /// Not yet, for this reason.

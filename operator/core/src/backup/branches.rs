@@ -3,7 +3,7 @@
 
 use crate::{
     cluster::{
-        mark::Mark,
+        mark::WalMark,
         promotions::same_promotion,
         register::{MemberId, Register, Term},
     },
@@ -61,7 +61,7 @@ pub enum Reach {
 #[must_use]
 pub fn decide_reach(
     register: &Register,
-    mark: Mark,
+    mark: WalMark,
     own: &StoppedPrimary<'_>,
     served: Option<&TimelineHistory>,
 ) -> Reach {

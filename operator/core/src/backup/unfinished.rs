@@ -14,7 +14,7 @@ pub struct UnfinishedRestore {
     /// What the data directory is to become.
     pub intent: Intent,
     /// How far it has come.
-    pub stage: Stage,
+    pub stage: RestoreStage,
 }
 
 /// What a data directory is to become. An attempt continues only an earlier one with the same intent.
@@ -65,7 +65,7 @@ pub struct Request {
 /// How far a restore has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Stage {
+pub enum RestoreStage {
     /// PostgreSQL has never run on the files.
     Download,
     /// PostgreSQL may have changed them.
@@ -99,10 +99,10 @@ pub enum Sequel {
 pub fn decide_sequel(earlier: Option<&UnfinishedRestore>, intent: &Intent, remains: Remains) -> Sequel {
     let stage = earlier.filter(|earlier| earlier.intent == *intent).map(|earlier| earlier.stage);
     match (stage, remains.is_restored) {
-        (Some(Stage::Download), false) => Sequel::Download,
-        (Some(Stage::Download), true) => Sequel::Start,
+        (Some(RestoreStage::Download), false) => Sequel::Download,
+        (Some(RestoreStage::Download), true) => Sequel::Start,
         // Without the signal, a start would be a crash recovery, which passes the target.
-        (Some(Stage::Replay), true) if remains.is_recovering => Sequel::Replay,
+        (Some(RestoreStage::Replay), true) if remains.is_recovering => Sequel::Replay,
         _ => Sequel::Anew,
     }
 }
@@ -119,12 +119,12 @@ mod tests {
     fn files_that_postgres_has_touched_are_kept_only_while_its_recovery_is_unfinished() {
         let noted: UnfinishedRestore = serde_json::from_str(NOTED).unwrap();
         for (stage, is_restored, is_recovering, sequel) in [
-            (Stage::Download, false, false, Sequel::Download),
-            (Stage::Download, true, false, Sequel::Start),
-            (Stage::Download, true, true, Sequel::Start),
-            (Stage::Replay, true, true, Sequel::Replay),
-            (Stage::Replay, true, false, Sequel::Anew),
-            (Stage::Replay, false, true, Sequel::Anew),
+            (RestoreStage::Download, false, false, Sequel::Download),
+            (RestoreStage::Download, true, false, Sequel::Start),
+            (RestoreStage::Download, true, true, Sequel::Start),
+            (RestoreStage::Replay, true, true, Sequel::Replay),
+            (RestoreStage::Replay, true, false, Sequel::Anew),
+            (RestoreStage::Replay, false, true, Sequel::Anew),
         ] {
             let (earlier, remains) =
                 (UnfinishedRestore { stage, ..noted.clone() }, Remains { is_restored, is_recovering });

@@ -1,13 +1,13 @@
 //! Tells a replica that lags from one that was absent (I15). While commits wait for no replica, a failover may lose what a streaming
 //! replica has not received yet, however much that is. It may not lose what a replica has missed by not streaming. Pure.
 //!
-//! The primary measures this with a [`StreamMeter`], and writes the result into its [`Mark`]. An election then compares positions. So the
+//! The primary measures this with a [`StreamMeter`], and writes the result into its [`WalMark`]. An election then compares positions. So the
 //! answer does not depend on the state of the former primary, on the memory of an operator, or on a clock of the replica.
 
 use std::{collections::VecDeque, fmt};
 
 use super::{
-    mark::Mark,
+    mark::WalMark,
     promotions::same_promotion,
     register::{Register, Term},
 };
@@ -52,7 +52,7 @@ impl fmt::Display for Absence {
 /// Whether a member with this content has every commit that the Lease knows. Other WAL that it lacks, such as checkpoints, does not
 /// count. `term` is the highest one that it has followed.
 #[must_use]
-pub fn has_known_commits(register: &Register, mark: Mark, term: Term, content: &Content) -> bool {
+pub fn has_known_commits(register: &Register, mark: WalMark, term: Term, content: &Content) -> bool {
     let Some((committed, flushed)) = mark.committed.zip(mark.flushed) else { return false };
     let is_of_last_primary = register.timeline.is_none_or(|timeline| timeline == flushed.timeline);
     let is_same_wal = term == Term(0) || same_promotion(register, committed.timeline, term, mark.term) == Some(true);
@@ -62,7 +62,7 @@ pub fn has_known_commits(register: &Register, mark: Mark, term: Term, content: &
 /// How long a replica with this content was absent. `term` is the highest one that it has followed. None if it was streaming, if it has
 /// missed no commit that the Lease knows, or if every commit waits for replicas, because a quorum then proves that nothing is lost.
 #[must_use]
-pub fn find_absence(register: &Register, mark: Mark, term: Term, content: &Content) -> Option<Absence> {
+pub fn find_absence(register: &Register, mark: WalMark, term: Term, content: &Content) -> Option<Absence> {
     if register.every_commit_waits() || has_known_commits(register, mark, term, content) {
         return None;
     }

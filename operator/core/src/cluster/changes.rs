@@ -23,7 +23,7 @@ pub enum Change {
 
 /// How far a change has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum ChangeStage {
     /// It was refused, or waits for a window or for the user. It holds up no other change.
     Held,
     /// It has work to do, and can be interrupted.
@@ -35,22 +35,22 @@ pub enum Stage {
 }
 
 /// The first of these that applies runs.
-const ORDER: [(Change, Stage); 12] = [
+const ORDER: [(Change, ChangeStage); 12] = [
     // Without pods nothing else can go on.
-    (Change::Hibernation, Stage::Begun),
-    (Change::Restore, Stage::Begun),
-    (Change::Upgrade, Stage::Begun),
-    (Change::Hibernation, Stage::Asked),
-    (Change::Migration, Stage::Begun),
+    (Change::Hibernation, ChangeStage::Begun),
+    (Change::Restore, ChangeStage::Begun),
+    (Change::Upgrade, ChangeStage::Begun),
+    (Change::Hibernation, ChangeStage::Asked),
+    (Change::Migration, ChangeStage::Begun),
     // A restore is urgent, and may be what a rollout that hangs needs.
-    (Change::Restore, Stage::Asked),
-    (Change::VolumeChange, Stage::Asked),
-    (Change::Rollout, Stage::Asked),
-    (Change::Upgrade, Stage::Asked),
-    (Change::Migration, Stage::Asked),
-    (Change::Migration, Stage::Replicating),
+    (Change::Restore, ChangeStage::Asked),
+    (Change::VolumeChange, ChangeStage::Asked),
+    (Change::Rollout, ChangeStage::Asked),
+    (Change::Upgrade, ChangeStage::Asked),
+    (Change::Migration, ChangeStage::Asked),
+    (Change::Migration, ChangeStage::Replicating),
     // No change can be completed after it.
-    (Change::Retirement, Stage::Asked),
+    (Change::Retirement, ChangeStage::Asked),
 ];
 
 /// Whose turn it is.
@@ -86,25 +86,25 @@ impl Turn {
 
 /// Decides among the changes that are not complete.
 #[must_use]
-pub fn decide_turn(open: &BTreeMap<Change, Stage>) -> Turn {
+pub fn decide_turn(open: &BTreeMap<Change, ChangeStage>) -> Turn {
     let running = find_first(open);
     let waits = |change: &Change| match open[change] {
-        Stage::Asked | Stage::Begun => running != Some(*change),
+        ChangeStage::Asked | ChangeStage::Begun => running != Some(*change),
         // What holds it may end in this very reconcile: it goes on only if it would be the first.
-        Stage::Held => {
-            let asked = open.clone().into_iter().chain([(*change, Stage::Asked)]).collect();
+        ChangeStage::Held => {
+            let asked = open.clone().into_iter().chain([(*change, ChangeStage::Asked)]).collect();
             find_first(&asked) != Some(*change)
         }
-        Stage::Replicating => false,
+        ChangeStage::Replicating => false,
     };
     Turn { running, waiting: open.keys().copied().filter(waits).collect() }
 }
 
-fn find_first(open: &BTreeMap<Change, Stage>) -> Option<Change> {
+fn find_first(open: &BTreeMap<Change, ChangeStage>) -> Option<Change> {
     // One that is only asked for may have subscribed already: its status follows at the end of a step.
-    let replicates = matches!(open.get(&Change::Migration), Some(Stage::Asked | Stage::Replicating));
-    let may_run = |(change, stage): &(Change, Stage)| {
-        open.get(change) == Some(stage) && !(replicates && *stage == Stage::Asked && replaces_data(*change))
+    let replicates = matches!(open.get(&Change::Migration), Some(ChangeStage::Asked | ChangeStage::Replicating));
+    let may_run = |(change, stage): &(Change, ChangeStage)| {
+        open.get(change) == Some(stage) && !(replicates && *stage == ChangeStage::Asked && replaces_data(*change))
     };
     ORDER.into_iter().find(may_run).map(|(change, _)| change)
 }
@@ -118,9 +118,9 @@ fn replaces_data(change: Change) -> bool {
 mod tests {
     use proptest::prelude::*;
 
-    use super::{Change::*, Stage::*, *};
+    use super::{Change::*, ChangeStage::*, *};
 
-    fn decide<const N: usize>(open: [(Change, Stage); N]) -> (Option<Change>, Vec<Change>) {
+    fn decide<const N: usize>(open: [(Change, ChangeStage); N]) -> (Option<Change>, Vec<Change>) {
         let turn = decide_turn(&open.into());
         (turn.running, turn.waiting)
     }
@@ -154,7 +154,7 @@ mod tests {
             drawn in prop::collection::vec((prop::sample::select(&ORDER[..]), prop::bool::weighted(0.2)), 0..8),
         ) {
             let stages = drawn.into_iter().map(|((change, stage), held)| (change, if held { Held } else { stage }));
-            let open: BTreeMap<Change, Stage> = stages.collect();
+            let open: BTreeMap<Change, ChangeStage> = stages.collect();
             let turn = decide_turn(&open);
             for (change, stage) in open {
                 let waits = turn.waiting.contains(&change);

@@ -5,7 +5,7 @@
 
 use super::{
     promotions::present_promotion,
-    register::{CompletedRestore, MemberId, Register, RestoreMark, Term},
+    register::{CompletedRestore, MemberId, Register, RestoreEntry, Term},
     restore::is_restoring,
 };
 use crate::{agent_api::InstanceStatus, postgres::timeline::TimelineId};
@@ -16,7 +16,7 @@ impl Register {
     pub fn completed_restore(&self) -> Option<CompletedRestore> {
         // A stored register can still have a restore from before the upgrade of the data.
         let upgraded_in =
-            self.upgrade.as_ref().filter(|mark| mark.former_system_id.is_some()).and_then(|mark| mark.term);
+            self.upgrade.as_ref().filter(|entry| entry.former_system_id.is_some()).and_then(|entry| entry.term);
         self.marked_restore()
             .or_else(|| self.earlier_restore.clone())
             .filter(|restore| Some(restore.term) > upgraded_in)
@@ -24,20 +24,20 @@ impl Register {
 
     /// What stays of the last restore when the system identifier changes. Its term and its timeline say nothing about the other data, and
     /// its id keeps it from running again.
-    pub(super) fn restore_without_effect(&self) -> Option<RestoreMark> {
-        self.restore.clone().map(|mark| RestoreMark { checked: None, ..mark })
+    pub(super) fn restore_without_effect(&self) -> Option<RestoreEntry> {
+        self.restore.clone().map(|entry| RestoreEntry { checked: None, ..entry })
     }
 
     fn marked_restore(&self) -> Option<CompletedRestore> {
         if is_restoring(self) {
             return None;
         }
-        let mark = self.restore.as_ref()?;
-        let checked = mark.checked.as_ref()?;
+        let entry = self.restore.as_ref()?;
+        let checked = entry.checked.as_ref()?;
         let term = checked.term?;
         let promotion = self.promotions.iter().find(|promotion| promotion.term == term);
         let left_timeline = promotion.map_or(checked.timeline, |promotion| promotion.parent_timeline);
-        Some(CompletedRestore { id: mark.id.clone(), term, left_timeline })
+        Some(CompletedRestore { id: entry.id.clone(), term, left_timeline })
     }
 
     /// The restore that promoting this member would undo. `term` is the highest one that the member has followed or led.

@@ -4,7 +4,7 @@ use super::{
     absence::{Absence, find_absence, has_known_commits},
     catch_up::has_every_commit,
     gate::{Evidence, Shortfall, find_shortfall},
-    mark::Mark,
+    mark::WalMark,
     promotions::{present_promotion, same_promotion},
     register::{Position, Register},
 };
@@ -18,7 +18,7 @@ use crate::{
 pub(super) struct ElectionEvidence<'a> {
     pub(super) register: &'a Register,
     /// What the Lease knows.
-    pub(super) mark: Mark,
+    pub(super) mark: WalMark,
     pub(super) reports: Vec<&'a SealReport>,
 }
 
@@ -107,7 +107,7 @@ impl ElectionEvidence<'_> {
 }
 
 /// The last primary has stopped cleanly, and has found no commit in the WAL that this member lacks.
-pub(super) fn lacks_only_idle_wal(register: &Register, mark: Mark, member: &SealReport) -> bool {
+pub(super) fn lacks_only_idle_wal(register: &Register, mark: WalMark, member: &SealReport) -> bool {
     mark.is_final && has_known_commits(register, mark, member.term, &member.content())
 }
 
@@ -124,7 +124,7 @@ pub(super) fn find_reach_of_commits(register: &Register, last: Position, member:
 }
 
 /// How long a sealed member was absent. None for the holder, and for a member that has every commit of a clean stop.
-pub(super) fn find_replica_absence(register: &Register, mark: Mark, member: &SealReport) -> Option<Absence> {
+pub(super) fn find_replica_absence(register: &Register, mark: WalMark, member: &SealReport) -> Option<Absence> {
     let is_complete = register.is_holder(&member.member) || has_every_commit(register, member);
     find_absence(register, mark, member.term, &member.content()).filter(|_| !is_complete)
 }

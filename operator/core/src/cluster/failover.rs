@@ -11,7 +11,7 @@ use crate::{
     agent_api::{InstanceStatus, SealReport, Timings},
     cluster::{
         election::{Election, ElectionBlocker, ElectionRules, elect, pod_order},
-        mark::Mark,
+        mark::WalMark,
         promotions::promote,
         register::{CandidateVerdict, MemberId, Promotion, Term, Voter},
     },
@@ -93,7 +93,7 @@ pub enum Step {
         /// See [`crate::cluster::election::Election::Winner`].
         possible_loss_bytes: Option<u64>,
         /// The register's next mark.
-        mark: Mark,
+        mark: WalMark,
     },
     /// Nobody may be promoted: condition `FailoverBlocked`. Seal again after a while.
     Blocked {

@@ -12,7 +12,7 @@ use super::{
     catch_up::has_every_commit,
     election::{ElectionBlocker, ElectionRules},
     evidence::{explain_force, find_reach_of_commits, find_replica_absence, lacks_only_idle_wal},
-    mark::Mark,
+    mark::WalMark,
     register::{Register, Term},
     view::ClusterView,
 };
@@ -73,7 +73,7 @@ impl Undecided<'_> {
         self.view.pods.values().filter_map(|pod| pod.status).filter(|status| !has_reported(&status.pod)).find(is_newer)
     }
 
-    fn explain_absence(&self, absence: Absence, newer: Option<&InstanceStatus>, mark: Mark) -> String {
+    fn explain_absence(&self, absence: Absence, newer: Option<&InstanceStatus>, mark: WalMark) -> String {
         let (candidate, force) = (&self.winner.pod, explain_force(&self.winner.pod));
         let former = self.view.register.holder.as_ref().map_or("", |holder| holder.pod.as_str());
         let awaited = match newer {
@@ -89,7 +89,7 @@ impl Undecided<'_> {
     }
 
     /// A sentence on what the winner lacks, if the figures are known.
-    fn describe_loss(&self, mark: Mark) -> Option<String> {
+    fn describe_loss(&self, mark: WalMark) -> Option<String> {
         let replayed = self.view.pods.get(self.winner.pod.as_str())?.status?.health.replayed?;
         let count = mark.next_xid?.saturating_sub(replayed.next_xid).max(1);
         let noun = if count == 1 { "transaction" } else { "transactions" };
@@ -97,7 +97,7 @@ impl Undecided<'_> {
     }
 
     /// Says why the winner waits for a former primary that is likely to return. None if it does not, or once the time is over.
-    fn find_bounded_wait(&self, mark: Mark) -> Option<String> {
+    fn find_bounded_wait(&self, mark: WalMark) -> Option<String> {
         let (register, winner) = (self.view.register, self.winner);
         let holder = register.holder.as_ref().filter(|holder| holder.member.is_some())?;
         let is_sealed = |report: &SealReport| report.sealed_term == register.seal_term;

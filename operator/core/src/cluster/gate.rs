@@ -3,12 +3,12 @@
 //!
 //! Without a [`Pass`], an agent can neither lead a term nor promote its server, and only [`decide_gate`] makes one. An election compares its winner
 //! in the same way.
-//! A loss that a user has accepted is no evidence any more: the claim or the restore replaces the register's [`Mark`].
+//! A loss that a user has accepted is no evidence any more: the claim or the restore replaces the register's [`WalMark`].
 
 use std::fmt;
 
 use super::{
-    mark::Mark,
+    mark::WalMark,
     register::{Register, Term},
 };
 use crate::{
@@ -57,7 +57,7 @@ pub struct Shortfall {
 /// [`Shortfall`] if there is evidence of WAL that it lacks.
 pub fn decide_gate(
     term: Term,
-    mark: Mark,
+    mark: WalMark,
     content: &Content,
     others: impl IntoIterator<Item = Evidence>,
 ) -> Result<Pass, Shortfall> {
@@ -134,8 +134,8 @@ mod tests {
         Content { history: TimelineHistory::root(TimelineId(1)), lsn: Lsn(lsn) }
     }
 
-    fn mark() -> Mark {
-        Mark { term: Term(4), flushed: Some(first(0x200).end()), ..Mark::default() }
+    fn mark() -> WalMark {
+        WalMark { term: Term(4), flushed: Some(first(0x200).end()), ..WalMark::default() }
     }
 
     #[test]

@@ -10,13 +10,13 @@ use crate::postgres::{
     timeline::TimelineHistory,
 };
 
-/// Annotation of the Lease with the primary's [`Mark`] as JSON.
+/// Annotation of the Lease with the primary's [`WalMark`] as JSON.
 pub const MARK_ANNOTATION: &str = "pgherd.dev/mark";
 
 /// How far the cluster's WAL is known to reach.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Mark {
+pub struct WalMark {
     /// The term in which this was so.
     pub term: Term,
     /// The holder had this on its disk, so it must still have it.
@@ -57,7 +57,7 @@ pub enum NewCommits {
     Unknown,
 }
 
-impl Mark {
+impl WalMark {
     /// `flushed` and `committed` of the next mark. `end` is where the last whole record of the new WAL ends, if that is known.
     #[must_use]
     pub fn extend(self, history: &TimelineHistory, end: Option<WalPoint>, found: NewCommits) -> [Option<WalPoint>; 2] {
@@ -104,19 +104,19 @@ impl Mark {
 impl Register {
     /// The mark of the last decision. If the register has none, only the present term counts.
     #[must_use]
-    pub fn decided_mark(&self) -> Mark {
-        self.mark.unwrap_or(Mark::of_new_data(self.term))
+    pub fn decided_mark(&self) -> WalMark {
+        self.mark.unwrap_or(WalMark::of_new_data(self.term))
     }
 
     /// What the Lease knows. `written` is the last mark that a primary wrote beside the register.
     #[must_use]
-    pub fn known_mark(&self, written: Option<Mark>) -> Mark {
+    pub fn known_mark(&self, written: Option<WalMark>) -> WalMark {
         let decided = self.decided_mark();
         let known = written.filter(|written| written.term >= decided.term).unwrap_or(decided);
         // A holder writes its boot nonce before it starts PostgreSQL as primary, and its first mark only afterwards.
         let is_untouched = self.holder.as_ref().is_some_and(|holder| holder.boot_nonce.is_empty());
         let is_last = known.term == self.term || (known.term.next() == self.term && is_untouched);
-        Mark { is_final: known.is_final && is_last, given_up: decided.given_up, ..known }
+        WalMark { is_final: known.is_final && is_last, given_up: decided.given_up, ..known }
     }
 
     /// How far a former primary is known to have flushed its own timeline, if its WAL ends before that. `served` is the history of the
@@ -143,7 +143,7 @@ mod tests {
     };
 
     const END: Option<WalPoint> = Some(WalPoint { timeline: TimelineId(1), lsn: Lsn(900) });
-    const WRITTEN: Mark = Mark {
+    const WRITTEN: WalMark = WalMark {
         term: Term(3),
         flushed: END,
         acknowledged: END,
@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn what_a_replica_has_missed_is_taken_back_only_by_a_claim_of_a_member_that_lacks_it() {
         let earlier = END.map(|end| WalPoint { lsn: Lsn(100), ..end });
-        let next = WRITTEN.followed_by(Mark { streamed: earlier, overdue: None, ..WRITTEN });
+        let next = WRITTEN.followed_by(WalMark { streamed: earlier, overdue: None, ..WRITTEN });
         assert_eq!((next.streamed, next.overdue), (END, END));
         let winner = |lsn| Content { history: TimelineHistory::root(TimelineId(1)), lsn: Lsn(lsn) };
         assert_eq!([900, 899].map(|lsn| next.after_claim(Term(4), &winner(lsn)).overdue), [END, None]);
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn the_last_commit_stays_only_while_all_later_wal_was_read() {
-        let (history, idle) = (TimelineHistory::root(TimelineId(1)), Mark { committed: at(100), ..WRITTEN });
+        let (history, idle) = (TimelineHistory::root(TimelineId(1)), WalMark { committed: at(100), ..WRITTEN });
         for (mark, end, found, expected) in [
             (idle, at(990), NewCommits::None, [at(990), at(100)]),
             (WRITTEN, at(990), NewCommits::None, [at(990), END]),
@@ -218,7 +218,7 @@ mod tests {
         let (served, at) =
             (first.fork(Lsn(500), TimelineId(2)), |lsn| Content { history: first.clone(), lsn: Lsn(lsn) });
         let find = |marked, end| {
-            let mark = Mark { flushed: Some(at(marked).end()), ..Mark::default() }.after_claim(Term(2), &at(500));
+            let mark = WalMark { flushed: Some(at(marked).end()), ..WalMark::default() }.after_claim(Term(2), &at(500));
             Register { mark: Some(mark), ..Register::default() }.find_destroyed_wal(&at(end), &served)
         };
         assert_eq!([find(400, 499), find(700, 500), find(700, 699)], [500, 700, 700].map(|lsn| Some(Lsn(lsn))));

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
     use crate::{
         cluster::{
-            mark::Mark,
+            mark::WalMark,
             register::{FailoverNote, MemberId},
             transitions::{register_claimed, register_regranted, register_sealed},
         },
@@ -66,7 +66,7 @@ mod tests {
     fn elect(before: &Register, timeline: u32, kind: FailoverKind, possible_loss_bytes: Option<u64>) -> Register {
         let claimed = register_claimed(&register_sealed(before), "c-1", "uid", &MemberId("m".to_owned()));
         let flushed = Some(WalPoint { timeline: TimelineId(timeline), lsn: END });
-        let mark = Some(Mark { term: claimed.term, flushed, ..Mark::default() });
+        let mark = Some(WalMark { term: claimed.term, flushed, ..WalMark::default() });
         let failover = Some(FailoverNote { kind, possible_loss_bytes, ..FailoverNote::default() });
         register_proven(before, Register { mark, failover, ..claimed })
     }

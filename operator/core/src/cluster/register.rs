@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 
 use crate::{
     agent_api::{RecoveryTarget, SlowPart},
-    cluster::{mark::Mark, proofs::ProvenEnd, rollback::Rollback, state::RoleState, used_restores::UsedRestores},
+    cluster::{mark::WalMark, proofs::ProvenEnd, rollback::Rollback, state::RoleState, used_restores::UsedRestores},
     postgres::{demotion_token::DemotionToken, lsn::Lsn, timeline::TimelineId},
 };
 
@@ -32,7 +32,7 @@ pub struct Position {
     /// How far it may come without another renewal, by [`crate::cluster::wal_rate`].
     pub limit: Lsn,
     /// What no primary may lack. It can be missing, or be of an earlier term.
-    pub mark: Option<Mark>,
+    pub mark: Option<WalMark>,
 }
 
 impl Position {
@@ -153,7 +153,7 @@ pub struct Register {
     pub is_doubted: bool,
     /// The last decision about which data counts; see [`Self::known_mark`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub mark: Option<Mark>,
+    pub mark: Option<WalMark>,
     /// The timeline that the holder writes, once it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<TimelineId>,
@@ -192,7 +192,7 @@ pub struct Register {
     pub failover: Option<FailoverNote>,
     /// The last restore in place that was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub restore: Option<RestoreMark>,
+    pub restore: Option<RestoreEntry>,
     /// The restore in place that was completed before that one. It still counts if that one is rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_restore: Option<CompletedRestore>,
@@ -201,7 +201,7 @@ pub struct Register {
     pub used_restores: UsedRestores,
     /// The last major upgrade in place that was begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub upgrade: Option<UpgradeMark>,
+    pub upgrade: Option<UpgradeEntry>,
 }
 
 /// A primary on which nothing advances; see [`crate::cluster::slowness`].
@@ -220,7 +220,7 @@ pub struct PrimaryStall {
 /// A major upgrade in place.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct UpgradeMark {
+pub struct UpgradeEntry {
     /// The major version of PostgreSQL that the data is brought to.
     pub version: u32,
     /// The term that begins with the upgraded data; None while the holder has yet to stop.
@@ -240,7 +240,7 @@ pub struct UpgradeMark {
 /// A restore in place that was asked for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct RestoreMark {
+pub struct RestoreEntry {
     /// `spec.restore.id`.
     pub id: String,
     /// What is to be done. None where the id stood in the spec before there was a register: nothing is done for it, since it
@@ -487,7 +487,7 @@ impl Register {
     /// The holder is to stop, because what it holds is about to be replaced.
     #[must_use]
     pub fn awaits_restore(&self) -> bool {
-        self.restore.as_ref().and_then(|mark| mark.checked.as_ref()).is_some_and(|checked| checked.term.is_none())
+        self.restore.as_ref().and_then(|entry| entry.checked.as_ref()).is_some_and(|checked| checked.term.is_none())
     }
 
     /// The stall for which the holder is given up.

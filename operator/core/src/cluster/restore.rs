@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     agent_api::{Phase, RestoreAnswer, RestoreQuestion},
-    cluster::register::{CheckedRestore, Register, RestoreMark},
+    cluster::register::{CheckedRestore, Register, RestoreEntry},
 };
 
 /// A restore waits this long for the pod whose volume has its unfinished work, before another pod begins anew (milliseconds). That is
@@ -52,10 +52,10 @@ pub struct RestoreInput<'a> {
 #[must_use]
 pub fn decide_restore(input: &RestoreInput<'_>) -> InPlaceStep {
     let register = input.view.register;
-    let mark = register.restore.as_ref();
-    let wanted = input.request.filter(|request| mark.is_none_or(|mark| mark.id != request.id));
-    let under_way = match mark.and_then(|mark| Some((mark, find_open_restore(register, mark)?))) {
-        Some((mark, checked)) => match carry_out(input, &mark.id, checked) {
+    let entry = register.restore.as_ref();
+    let wanted = input.request.filter(|request| entry.is_none_or(|entry| entry.id != request.id));
+    let under_way = match entry.and_then(|entry| Some((entry, find_open_restore(register, entry)?))) {
+        Some((entry, checked)) => match carry_out(input, &entry.id, checked) {
             step @ InPlaceStep::Write { phase: InPlacePhase::GivenUp(_), .. } => return step,
             step if checked.term.is_none() => return step,
             step => Some(step),
@@ -106,13 +106,13 @@ fn nobody_serves(input: &RestoreInput<'_>) -> bool {
 /// A restore was requested, and the restored data does not serve yet.
 #[must_use]
 pub fn is_restoring(register: &Register) -> bool {
-    register.restore.as_ref().is_some_and(|mark| find_open_restore(register, mark).is_some())
+    register.restore.as_ref().is_some_and(|entry| find_open_restore(register, entry).is_some())
 }
 
 /// The checked restore, as long as the restored data is not there: the holder's member is written down once it serves.
-fn find_open_restore<'a>(register: &Register, mark: &'a RestoreMark) -> Option<&'a CheckedRestore> {
+fn find_open_restore<'a>(register: &Register, entry: &'a RestoreEntry) -> Option<&'a CheckedRestore> {
     let unseen = register.holder.as_ref().is_none_or(|holder| holder.member.is_none());
-    mark.checked.as_ref().filter(|checked| checked.term.is_none_or(|term| term == register.term && unseen))
+    entry.checked.as_ref().filter(|checked| checked.term.is_none_or(|term| term == register.term && unseen))
 }
 
 /// A request that the register does not know yet.
@@ -212,8 +212,8 @@ fn begin(
 ) -> InPlaceStep {
     let Some((pod, uid)) = choose_pod(input) else { return InPlaceStep::RUNNING };
     let mut next = register_restoring(input.view.register, id, checked, &pod, &uid);
-    if let Some(mark) = &mut next.restore {
-        mark.rollback =
+    if let Some(entry) = &mut next.restore {
+        entry.rollback =
             rollback.map(|(former, failed_attempts)| Box::new(Rollback::Possible { former, failed_attempts }));
     }
     InPlaceStep::write(next, InPlacePhase::Running)

@@ -10,8 +10,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    mark::Mark,
-    register::{Holder, Promotion, Register, RestoreMark, Term, VoterSet},
+    mark::WalMark,
+    register::{Holder, Promotion, Register, RestoreEntry, Term, VoterSet},
     transitions::register_regranted,
     view::ClusterView,
 };
@@ -62,7 +62,7 @@ pub struct Former {
     pending: Option<VoterSet>,
     promotions: Vec<Promotion>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    mark: Option<Mark>,
+    mark: Option<WalMark>,
 }
 
 /// The attempts at one restore that have come to nothing.
@@ -238,7 +238,7 @@ pub fn register_rolled_back(view: &ClusterView<'_>, id: &str, former: &Former, w
 fn mark_taken(register: Register, id: &str, former: &Former, why: &str) -> Register {
     let taken = Rollback::Taken { former: former.clone(), term: register.term, why: why.to_owned() };
     Register {
-        restore: Some(RestoreMark { id: id.to_owned(), checked: None, rollback: Some(Box::new(taken)) }),
+        restore: Some(RestoreEntry { id: id.to_owned(), checked: None, rollback: Some(Box::new(taken)) }),
         ..register
     }
 }
@@ -257,7 +257,7 @@ pub enum Reinstatement {
 #[must_use]
 pub fn decide_reinstatement(view: &ClusterView<'_>) -> Option<Reinstatement> {
     let register = view.register;
-    let (mark, holder) = (register.restore.as_ref()?, register.holder.as_ref()?);
+    let (entry, holder) = (register.restore.as_ref()?, register.holder.as_ref()?);
     let Some(Rollback::Taken { former, why, .. }) = register.rollback() else { return None };
     let could_lose = !register.every_commit_waits()
         && view.others().any(|status| status.member.is_some())
@@ -271,7 +271,7 @@ pub fn decide_reinstatement(view: &ClusterView<'_>) -> Option<Reinstatement> {
     Some(match carrier.filter(|pod| register.released || pod.uid != holder.pod_uid) {
         Some(pod) => {
             let next = register_regranted(register, &holder.pod, pod.uid);
-            Reinstatement::Regrant(Box::new(mark_taken(next, &mark.id, former, why)))
+            Reinstatement::Regrant(Box::new(mark_taken(next, &entry.id, former, why)))
         }
         None => Reinstatement::Await(holder.pod.clone()),
     })

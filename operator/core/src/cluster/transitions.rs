@@ -4,10 +4,10 @@
 use crate::{
     agent_api::InstanceStatus,
     cluster::{
-        mark::Mark,
+        mark::WalMark,
         promotions::{find_highest_timeline, present_promotion, register_promoted, remembered},
         quorum::{Quorums, after_promotion, initial_quorum},
-        register::{CheckedRestore, Handover, Holder, MemberId, Promotion, Register, RestoreMark, Term, VoterSet},
+        register::{CheckedRestore, Handover, Holder, MemberId, Promotion, Register, RestoreEntry, Term, VoterSet},
         state::RoleState,
     },
     postgres::content::WalPoint,
@@ -124,7 +124,7 @@ pub fn register_continued(register: &Register, pod: &str, pod_uid: &str) -> Regi
         return next;
     };
     let flushed = Some(WalPoint::before_record(timeline, checkpoint));
-    let mark = Mark { term: register.term, flushed, is_final: true, ..Mark::default() };
+    let mark = WalMark { term: register.term, flushed, is_final: true, ..WalMark::default() };
     Register { timeline: Some(timeline), mark: Some(mark), ..next }
 }
 
@@ -145,7 +145,7 @@ pub fn register_restore_requested(register: &Register, id: &str, checked: &Check
     let holder = register.holder.as_ref()?.pod.clone();
     let next = register_handed_over(register, Some(&holder), &format!("restore {id}"))?;
     Some(Register {
-        restore: Some(mark(id, checked, None)),
+        restore: Some(entry(id, checked, None)),
         earlier_restore: register.completed_restore(),
         used_restores: register.list_used_restores(),
         ..next
@@ -165,8 +165,8 @@ pub fn register_restoring(
     let term = register.seal_term.max(register.term).next();
     let quorum = initial_quorum(register.strictest_acks());
     let next = held(register, term, holder(pod, pod_uid, None), quorum, None);
-    let (restore, earlier_restore) = (Some(mark(id, checked, Some(term))), register.completed_restore());
-    let (used_restores, mark) = (register.list_used_restores(), Some(Mark::of_new_data(term)));
+    let (restore, earlier_restore) = (Some(entry(id, checked, Some(term))), register.completed_restore());
+    let (used_restores, mark) = (register.list_used_restores(), Some(WalMark::of_new_data(term)));
     let next = Register { failover: None, restore, earlier_restore, used_restores, mark, ..next };
     // The branch that is left may be of a higher number than the one that is followed; the new timeline is above both.
     match find_highest_timeline(register).max(Some(checked.timeline)) {
@@ -177,8 +177,8 @@ pub fn register_restoring(
     }
 }
 
-fn mark(id: &str, checked: &CheckedRestore, term: Option<Term>) -> RestoreMark {
-    RestoreMark { id: id.to_owned(), checked: Some(CheckedRestore { term, ..checked.clone() }), rollback: None }
+fn entry(id: &str, checked: &CheckedRestore, term: Option<Term>) -> RestoreEntry {
+    RestoreEntry { id: id.to_owned(), checked: Some(CheckedRestore { term, ..checked.clone() }), rollback: None }
 }
 
 /// The register in which the holder is asked to stop and release. None when it can't be asked now.

@@ -9,10 +9,10 @@
 use super::{
     election::pod_order,
     in_place::{InPlacePhase, InPlaceStep},
-    mark::Mark,
+    mark::WalMark,
     observation::Observation,
     quorum::initial_quorum,
-    register::{Holder, Register, Term, UpgradeMark, Voter, VoterSet},
+    register::{Holder, Register, Term, UpgradeEntry, Voter, VoterSet},
     transitions::{register_handed_over, register_regranted},
     view::ClusterView,
 };
@@ -52,16 +52,16 @@ pub fn decide_upgrade(input: &UpgradeInput<'_>) -> InPlaceStep {
         }
     }
     match (&register.upgrade, input.wanted) {
-        (Some(mark), _) if mark.goes_back => go_back(input, mark),
-        (Some(mark), _) if mark.former_system_id.is_none() => carry_out(input, mark),
-        (Some(mark), Some(version)) if mark.kept.is_some() && input.goes_back => {
-            let mark = UpgradeMark { version, goes_back: true, ..mark.clone() };
+        (Some(entry), _) if entry.goes_back => go_back(input, entry),
+        (Some(entry), _) if entry.former_system_id.is_none() => carry_out(input, entry),
+        (Some(entry), Some(version)) if entry.kept.is_some() && input.goes_back => {
+            let entry = UpgradeEntry { version, goes_back: true, ..entry.clone() };
             match input.observation.nobody_serves(register, input.take_over_ms) {
-                true => go_back(input, &mark),
-                false => stop_holder(input, mark, &format!("back to PostgreSQL {version}")),
+                true => go_back(input, &entry),
+                false => stop_holder(input, entry, &format!("back to PostgreSQL {version}")),
             }
         }
-        (Some(UpgradeMark { kept: Some(kept), .. }), Some(_)) => InPlaceStep::Wait {
+        (Some(UpgradeEntry { kept: Some(kept), .. }), Some(_)) => InPlaceStep::Wait {
             why: format!("the last upgrade is not accepted yet: {} keeps the data of before", kept.pod),
         },
         (_, Some(version)) => take_up(input, version),
@@ -89,29 +89,29 @@ fn can_replicas_go_on(view: &ClusterView<'_>) -> bool {
     view.others().any(|status| status.postgres_up) && view.can_prove(|status| status.postgres_up)
 }
 
-fn stop_holder(input: &UpgradeInput<'_>, mark: UpgradeMark, reason: &str) -> InPlaceStep {
+fn stop_holder(input: &UpgradeInput<'_>, entry: UpgradeEntry, reason: &str) -> InPlaceStep {
     let register = input.view.register;
     let holder = register.holder.as_ref().map(|holder| holder.pod.as_str());
     match register_handed_over(register, holder, reason) {
-        Some(next) => InPlaceStep::write(Register { upgrade: Some(mark), ..next }, InPlacePhase::Stopping),
+        Some(next) => InPlaceStep::write(Register { upgrade: Some(entry), ..next }, InPlacePhase::Stopping),
         None => InPlaceStep::Wait { why: "the primary role is moving".to_owned() },
     }
 }
 
 /// Once the holder has stopped, or is gone, the replica that kept the data of before is the only one that counts, and is elected.
-fn go_back(input: &UpgradeInput<'_>, mark: &UpgradeMark) -> InPlaceStep {
+fn go_back(input: &UpgradeInput<'_>, entry: &UpgradeEntry) -> InPlaceStep {
     let register = input.view.register;
     let is_free = input.observation.nobody_serves(register, input.take_over_ms);
-    match register_gone_back(register, mark).filter(|_| is_free) {
+    match register_gone_back(register, entry).filter(|_| is_free) {
         Some(next) => InPlaceStep::write(next, InPlacePhase::Starting),
         None => InPlaceStep::STOPPING,
     }
 }
 
-fn register_gone_back(register: &Register, mark: &UpgradeMark) -> Option<Register> {
-    let (kept, former) = (mark.kept.clone()?, mark.former_system_id.clone()?);
+fn register_gone_back(register: &Register, entry: &UpgradeEntry) -> Option<Register> {
+    let (kept, former) = (entry.kept.clone()?, entry.former_system_id.clone()?);
     let former_system_id = register.system_id.clone();
-    let upgrade = UpgradeMark { former_system_id, ..new_mark(mark.version, None) };
+    let upgrade = UpgradeEntry { former_system_id, ..new_entry(entry.version, None) };
     Some(register_of_other_system(register, Some(former), VoterSet { voters: vec![kept], acks: 1 }, upgrade))
 }
 
@@ -121,7 +121,7 @@ fn register_of_other_system(
     register: &Register,
     system_id: Option<String>,
     quorum: VoterSet,
-    upgrade: UpgradeMark,
+    upgrade: UpgradeEntry,
 ) -> Register {
     Register {
         term: register.term,
@@ -131,7 +131,7 @@ fn register_of_other_system(
         released: true,
         shutdown_lsn: None,
         is_doubted: false,
-        mark: Some(Mark::of_new_data(register.term.next())),
+        mark: Some(WalMark::of_new_data(register.term.next())),
         timeline: None,
         system_id,
         quorum,
@@ -156,7 +156,7 @@ fn take_up(input: &UpgradeInput<'_>, version: u32) -> InPlaceStep {
     };
     match input.answer {
         Some(UpgradeAnswer::Possible) => {
-            stop_holder(input, new_mark(version, None), &format!("upgrade to PostgreSQL {version}"))
+            stop_holder(input, new_entry(version, None), &format!("upgrade to PostgreSQL {version}"))
         }
         Some(UpgradeAnswer::Refused(why)) => InPlaceStep::Refused { why: why.clone() },
         Some(UpgradeAnswer::Loses(losses)) => InPlaceStep::Refused { why: losses.description.clone() },
@@ -164,18 +164,18 @@ fn take_up(input: &UpgradeInput<'_>, version: u32) -> InPlaceStep {
     }
 }
 
-fn carry_out(input: &UpgradeInput<'_>, mark: &UpgradeMark) -> InPlaceStep {
+fn carry_out(input: &UpgradeInput<'_>, entry: &UpgradeEntry) -> InPlaceStep {
     let register = input.view.register;
     let is_expired = input.observation.lease_unchanged_ms() >= input.take_over_ms;
     let holder = input.view.holder_pod().and_then(|pod| pod.status);
-    match mark.term {
+    match entry.term {
         None if register.released && input.is_cancelled => give_up(register, CANCELLED),
         // Only the primary's own data directory ends with all that was committed, as pg_upgrade demands.
         None if register.released
             && holder.is_some()
             && let Some(of) = &register.holder =>
         {
-            InPlaceStep::write(register_upgrading(register, of, mark.version), InPlacePhase::Running)
+            InPlaceStep::write(register_upgrading(register, of, entry.version), InPlacePhase::Running)
         }
         None if is_expired => give_up(register, "the primary is gone"),
         None => InPlaceStep::STOPPING,
@@ -195,14 +195,14 @@ fn give_up(register: &Register, why: &str) -> InPlaceStep {
     InPlaceStep::write(register, InPlacePhase::GivenUp(why.to_owned()))
 }
 
-fn new_mark(version: u32, term: Option<Term>) -> UpgradeMark {
-    UpgradeMark { version, term, former_system_id: None, kept: None, goes_back: false }
+fn new_entry(version: u32, term: Option<Term>) -> UpgradeEntry {
+    UpgradeEntry { version, term, former_system_id: None, kept: None, goes_back: false }
 }
 
 /// The next term, for the pod that held the last one. The voters stay: the data is what they have.
 fn register_upgrading(register: &Register, holder: &Holder, version: u32) -> Register {
     let next = register_regranted(register, &holder.pod, &holder.pod_uid);
-    let upgrade = Some(new_mark(version, Some(next.term)));
+    let upgrade = Some(new_entry(version, Some(next.term)));
     Register { upgrade, ..next }
 }
 
@@ -221,7 +221,7 @@ fn register_upgraded(view: &ClusterView<'_>) -> Option<Register> {
         false => register.clone(),
     };
     let (former_system_id, kept) = (register.system_id.clone(), register.choose_kept());
-    let upgrade = UpgradeMark { former_system_id, kept, ..new_mark(version, Some(base.term)) };
+    let upgrade = UpgradeEntry { former_system_id, kept, ..new_entry(version, Some(base.term)) };
     Some(Register {
         holder: Some(Holder { member: status.member.clone(), pod_uid: pod.uid.to_owned(), ..holder.clone() }),
         ..register_of_other_system(&base, status.system_id.clone(), initial_quorum(register.strictest_acks()), upgrade)
@@ -237,15 +237,15 @@ fn find_upgraded_version(register: &Register, status: &InstanceStatus) -> Option
     match &status.upgraded {
         Some(report) => (report.former_system_id == *present).then_some(report.version),
         // Upgraded data can lack the report.
-        None => register.upgrade_of_term().filter(|_| status.term == register.term).map(|mark| mark.version),
+        None => register.upgrade_of_term().filter(|_| status.term == register.term).map(|entry| entry.version),
     }
 }
 
 impl Register {
     /// What the holder of this term has to do to its data before it serves.
     #[must_use]
-    pub fn upgrade_of_term(&self) -> Option<&UpgradeMark> {
-        self.upgrade.as_ref().filter(|mark| mark.term == Some(self.term) && mark.former_system_id.is_none())
+    pub fn upgrade_of_term(&self) -> Option<&UpgradeEntry> {
+        self.upgrade.as_ref().filter(|entry| entry.term == Some(self.term) && entry.former_system_id.is_none())
     }
 
     /// The holder is to stop for an upgrade, or for its rollback.
@@ -253,7 +253,7 @@ impl Register {
     pub fn awaits_upgrade(&self) -> bool {
         self.upgrade
             .as_ref()
-            .is_some_and(|mark| mark.goes_back || (mark.term.is_none() && mark.former_system_id.is_none()))
+            .is_some_and(|entry| entry.goes_back || (entry.term.is_none() && entry.former_system_id.is_none()))
     }
 
     /// The replica that keeps the data of before the last upgrade.
@@ -275,26 +275,26 @@ impl Register {
     /// The same with nobody that keeps it: the upgrade is accepted.
     #[must_use]
     pub fn accepted(&self) -> Self {
-        let upgrade = self.upgrade.clone().map(|mark| UpgradeMark { kept: None, ..mark });
+        let upgrade = self.upgrade.clone().map(|entry| UpgradeEntry { kept: None, ..entry });
         Self { upgrade, ..self.clone() }
     }
 
     /// Data of before the last upgrade has this system identifier.
     #[must_use]
     pub fn is_former(&self, system_id: &str) -> bool {
-        self.upgrade.as_ref().and_then(|mark| mark.former_system_id.as_deref()) == Some(system_id)
+        self.upgrade.as_ref().and_then(|entry| entry.former_system_id.as_deref()) == Some(system_id)
     }
 
     /// The system identifier of the upgraded data, if the last upgrade was rolled back.
     #[must_use]
     pub fn rolled_back_system(&self) -> Option<&str> {
-        self.upgrade.as_ref().filter(|mark| mark.term.is_none() && !mark.goes_back)?.former_system_id.as_deref()
+        self.upgrade.as_ref().filter(|entry| entry.term.is_none() && !entry.goes_back)?.former_system_id.as_deref()
     }
 
     /// The version that the data was brought to, once no other is the cluster's.
     #[must_use]
     pub fn upgraded_to(&self) -> Option<u32> {
-        let is_done = |mark: &&UpgradeMark| mark.former_system_id.is_some() && !mark.goes_back;
-        self.upgrade.as_ref().filter(is_done).map(|mark| mark.version)
+        let is_done = |entry: &&UpgradeEntry| entry.former_system_id.is_some() && !entry.goes_back;
+        self.upgrade.as_ref().filter(is_done).map(|entry| entry.version)
     }
 }

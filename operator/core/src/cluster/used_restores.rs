@@ -54,7 +54,7 @@ impl Register {
     #[must_use]
     pub fn list_used_restores(&self) -> UsedRestores {
         let earlier = self.earlier_restore.iter().map(|restore| &restore.id);
-        let ids = earlier.chain(self.restore.iter().map(|mark| &mark.id));
+        let ids = earlier.chain(self.restore.iter().map(|entry| &entry.id));
         ids.fold(self.used_restores.clone(), |all, id| all.with(id, self.term))
     }
 }

@@ -112,7 +112,7 @@ fn measure_number(text: &str) -> usize {
 
 /// Where a statement takes a bare word as a value.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Place {
+enum StatementPart {
     #[default]
     Beginning,
     /// In a query, a word is a keyword or a name.
@@ -129,7 +129,7 @@ enum Place {
 struct Output<'a> {
     text: String,
     needs_space: bool,
-    place: Place,
+    place: StatementPart,
     previous: &'a str,
 }
 
@@ -143,18 +143,18 @@ impl<'a> Output<'a> {
                 self.needs_space = true;
                 return;
             }
-            _ if piece == Piece::Value || is_boolean || (self.place == Place::Hidden && token != ";") => {
+            _ if piece == Piece::Value || is_boolean || (self.place == StatementPart::Hidden && token != ";") => {
                 self.push_value();
             }
             _ => self.push(token),
         }
         self.place = match self.place {
-            _ if token == ";" => Place::Beginning,
-            Place::Beginning | Place::Definition if is("set") => Place::SettingName,
-            Place::Beginning if is("create") || is("alter") => Place::Definition,
-            Place::Beginning => Place::Query,
-            Place::Definition if is("password") => Place::Hidden,
-            Place::SettingName if is("=") || is("to") || is("password") => Place::Hidden,
+            _ if token == ";" => StatementPart::Beginning,
+            StatementPart::Beginning | StatementPart::Definition if is("set") => StatementPart::SettingName,
+            StatementPart::Beginning if is("create") || is("alter") => StatementPart::Definition,
+            StatementPart::Beginning => StatementPart::Query,
+            StatementPart::Definition if is("password") => StatementPart::Hidden,
+            StatementPart::SettingName if is("=") || is("to") || is("password") => StatementPart::Hidden,
             place => place,
         };
         self.previous = token;

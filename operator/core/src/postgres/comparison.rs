@@ -15,7 +15,7 @@ const ROUNDS: u32 = 8;
 
 /// What is known about one table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Verdict {
+pub enum TableVerdict {
     /// Both servers have the same rows.
     Equal,
     /// A row or a column differs.
@@ -47,7 +47,7 @@ pub enum ComparisonLine {
 pub struct ComparedTable {
     pub database: String,
     pub table: String,
-    pub result: Verdict,
+    pub result: TableVerdict,
     pub message: String,
 }
 
@@ -103,7 +103,7 @@ impl Comparison {
     }
 
     /// Takes in one read of both servers. None if it needs another one.
-    pub fn add_round(&mut self, leader: &Groups, follower: &Groups) -> Option<Verdict> {
+    pub fn add_round(&mut self, leader: &Groups, follower: &Groups) -> Option<TableVerdict> {
         let all: BTreeSet<i64> = leader.keys().chain(follower.keys()).copied().collect();
         let pairs = all
             .into_iter()
@@ -111,10 +111,10 @@ impl Comparison {
         let open: BTreeMap<i64, [Group; 2]> =
             pairs.filter(|(_, [a, b])| (a.rows, a.values) != (b.rows, b.values)).collect();
         if open.is_empty() {
-            return Some(Verdict::Equal);
+            return Some(TableVerdict::Equal);
         }
         if open.iter().any(|(key, pair)| self.before.get(key) == Some(pair)) {
-            return Some(Verdict::Differs);
+            return Some(TableVerdict::Differs);
         }
         (self.selection.mask, self.selection.groups) = (self.selection.group_mask, open.keys().copied().collect());
         if self.needs_order() {
@@ -124,7 +124,7 @@ impl Comparison {
             self.selection.group_mask = (1 << (2 * GROUP_BITS - open.len().next_power_of_two().ilog2())) - 1;
         }
         self.rounds += 1;
-        (self.rounds >= ROUNDS).then_some(Verdict::Changing)
+        (self.rounds >= ROUNDS).then_some(TableVerdict::Changing)
     }
 }
 
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     /// `read` gives the value and the version of the only row in each round, for the leader and the follower.
-    fn decide(read: impl Fn(i64) -> [(i64, i64); 2]) -> Option<Verdict> {
+    fn decide(read: impl Fn(i64) -> [(i64, i64); 2]) -> Option<TableVerdict> {
         let mut comparison = Comparison::default();
         (0..20).find_map(|round| {
             let [leader, follower] =
@@ -144,9 +144,9 @@ mod tests {
 
     #[test]
     fn only_a_row_that_nobody_writes_proves_a_difference() {
-        assert_eq!(decide(|_| [(1, 5), (1, 9)]), Some(Verdict::Equal));
-        assert_eq!(decide(|_| [(1, 5), (2, 9)]), Some(Verdict::Differs));
-        assert_eq!(decide(|round| [(1, round), (2, round)]), Some(Verdict::Changing));
-        assert_eq!(decide(|round| [(1, 5), if round < 2 { (2, 9) } else { (1, 10) }]), Some(Verdict::Equal));
+        assert_eq!(decide(|_| [(1, 5), (1, 9)]), Some(TableVerdict::Equal));
+        assert_eq!(decide(|_| [(1, 5), (2, 9)]), Some(TableVerdict::Differs));
+        assert_eq!(decide(|round| [(1, round), (2, round)]), Some(TableVerdict::Changing));
+        assert_eq!(decide(|round| [(1, 5), if round < 2 { (2, 9) } else { (1, 10) }]), Some(TableVerdict::Equal));
     }
 }

@@ -5,7 +5,7 @@ use pgherd_core::{
     cluster::{
         election::{ElectionBlocker, ElectionRules},
         failover::{FailoverInput, Step, decide_step},
-        mark::Mark,
+        mark::WalMark,
         observation::Observation,
         register::{Holder, MemberId, Position, Register, Term},
         transitions::register_sealed,
@@ -31,7 +31,7 @@ const OLD: u64 = 0x100;
 struct Case {
     register: Register,
     pods: Pods,
-    mark: Option<Mark>,
+    mark: Option<WalMark>,
 }
 
 impl Case {
@@ -40,7 +40,7 @@ impl Case {
         (register.quorum.acks, register.released) = (acks, true);
         let point = |lsn| Some(WalPoint { timeline: TimelineId(3), lsn: Lsn(lsn) });
         let mark =
-            Mark { term: Term(2), flushed: point(FLUSHED), acknowledged: point(ACKNOWLEDGED), ..Mark::default() };
+            WalMark { term: Term(2), flushed: point(FLUSHED), acknowledged: point(ACKNOWLEDGED), ..WalMark::default() };
         Self { register, pods, mark: Some(mark) }
     }
 
@@ -130,7 +130,7 @@ fn a_holder_that_had_gone_back_proves_nothing_unless_it_has_the_last_commit_of_a
     let mut case = Case::with_acks(1);
     let replayed = [found(ArchiveFinding::Replayed, report(0, FLUSHED))];
     assert_eq!(case.winner(&replayed), Err(ElectionBlocker::QuorumMissing));
-    case.mark = case.mark.map(|mark| Mark { is_final: true, ..mark });
+    case.mark = case.mark.map(|mark| WalMark { is_final: true, ..mark });
     assert_eq!(case.winner(&replayed), wins(0, Some(0)));
 }
 
@@ -152,7 +152,7 @@ fn beside_a_holder_with_old_data_a_replica_that_is_one_commit_newer_stays_closed
     let snapshots = [report(0, OLD), report(1, OLD + 0x40)];
     let mut case = Case::with_acks(0);
     let mark = case.mark.expect("a mark");
-    for mark in [Mark { is_final: true, ..mark }, Mark { streamed: mark.acknowledged, ..mark }] {
+    for mark in [WalMark { is_final: true, ..mark }, WalMark { streamed: mark.acknowledged, ..mark }] {
         case.mark = Some(mark);
         assert_eq!(case.winner(&snapshots), Err(ElectionBlocker::OldData), "{mark:?}");
         assert!(matches!(case.winner(&[report(0, OLD), report(1, FLUSHED)]), Ok((pod, _)) if pod == "c-1"));

@@ -5,7 +5,7 @@ use pgherd_core::{
     cluster::{
         in_place::{InPlacePhase, InPlaceStep},
         observation::Observation,
-        register::{MemberId, Register, RestoreMark, Term},
+        register::{MemberId, Register, RestoreEntry, Term},
         restore::{RETURN_MS, RestoreInput, RestoreRequest, decide_restore},
         rollback::{FAILING_MS, Milestone, register_committed, register_failed_attempts},
         transitions::register_observed,
@@ -186,7 +186,7 @@ fn what_was_carried_out_is_never_carried_out_again() {
 fn an_id_from_before_the_register_is_ignored() {
     let mut scene = Scene::new();
     scene.answer = Some(possible());
-    scene.register.restore = Some(RestoreMark { id: "one".into(), checked: None, rollback: None });
+    scene.register.restore = Some(RestoreEntry { id: "one".into(), checked: None, rollback: None });
     assert_eq!(scene.decide(), InPlaceStep::Nothing);
 }
 

@@ -4,7 +4,7 @@ use pgherd_core::{
     agent_api::{InstanceStatus, SlowPart, Slowness},
     cluster::{
         election::ElectionRules,
-        mark::Mark,
+        mark::WalMark,
         register::{Holder, MemberId, Position, PrimaryStall, Register, Voter, VoterSet},
         slowness::{LASTING_MS, Silences, StallInput, StallVerdict, decide_stall, find_slowness, find_stall, is_hung},
         view::{ClusterView, PodView},
@@ -124,7 +124,7 @@ fn a_replica_that_was_not_streaming_is_no_successor() {
         let mut case = Case::new(1, 0);
         case.replicas[0].history = Some(TimelineHistory::root(TimelineId(1)));
         let streamed = Some(WalPoint { timeline: TimelineId(1), lsn: Lsn(streamed) });
-        case.rules.last.mark = Some(Mark { streamed, ..Mark::default() });
+        case.rules.last.mark = Some(WalMark { streamed, ..WalMark::default() });
         case.decide()
     };
     assert_eq!([0x100, 0x101].map(decide), [Some(StallVerdict::GiveUp), Some(StallVerdict::NoSuccessor)]);

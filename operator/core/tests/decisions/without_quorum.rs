@@ -12,7 +12,7 @@ use pgherd_core::{
         former_primary::{CERTAIN_LOSS_WAIT_MS, POSSIBLE_LOSS_WAIT_MS},
         observation::Observation,
         register::{
-            CheckedRestore, FailoverNote, MemberId, Position, PrimaryStall, Register, RestoreMark, Term, VoterSet,
+            CheckedRestore, FailoverNote, MemberId, Position, PrimaryStall, Register, RestoreEntry, Term, VoterSet,
         },
         transitions::{register_regranted, register_restore_requested, register_sealed},
     },
@@ -245,7 +245,7 @@ fn checked(term: Option<Term>) -> CheckedRestore {
 fn restored() -> Case {
     let mut case = Case::silent();
     case.register.restore =
-        Some(RestoreMark { id: "mistake".into(), checked: Some(checked(Some(Term(2)))), rollback: None });
+        Some(RestoreEntry { id: "mistake".into(), checked: Some(checked(Some(Term(2)))), rollback: None });
     case.pods.remove("c-2");
     case.pods.get_mut("c-1").expect("the pod").status = Some(InstanceStatus { term: Term(1), ..example::status(1) });
     case.waited_ms = u64::MAX;
@@ -270,7 +270,7 @@ fn a_restore_still_counts_after_a_later_one_was_rolled_back() {
     let mut case = restored();
     let requested = register_restore_requested(&case.register, "later", &checked(None)).expect("a register");
     let given_up =
-        Register { restore: Some(RestoreMark { id: "later".into(), checked: None, rollback: None }), ..requested };
+        Register { restore: Some(RestoreEntry { id: "later".into(), checked: None, rollback: None }), ..requested };
     case.register = register_regranted(&given_up, "c-0", "u0");
     assert_eq!(case.winner(&[(1, COMPLETE)]), Err(ElectionBlocker::RestoreWouldBeUndone));
     case.register.earlier_restore = None;

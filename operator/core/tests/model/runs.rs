@@ -18,7 +18,7 @@ use super::{
 pub(crate) type Steps = Vec<(State, Option<Action>)>;
 
 /// What came of a run.
-pub(crate) struct Outcome {
+pub(crate) struct ModelOutcome {
     /// Every state within the bounds was visited.
     pub(crate) exhausted: bool,
     /// A broken invariant with the shortest way there.
@@ -28,7 +28,7 @@ pub(crate) struct Outcome {
 }
 
 /// Searches breadth first until an invariant breaks, everything was visited, or `states` steps were made.
-pub(crate) fn explore(name: &str, bounds: Bounds, without: Option<Rule>, states: usize) -> Outcome {
+pub(crate) fn explore(name: &str, bounds: Bounds, without: Option<Rule>, states: usize) -> ModelOutcome {
     let started = Instant::now();
     let limit = env_number("PGHERD_MODEL_STATES").unwrap_or(states);
     let protocol = Protocol { bounds, without };
@@ -64,8 +64,8 @@ pub(crate) fn explore(name: &str, bounds: Bounds, without: Option<Rule>, states:
     outcome
 }
 
-fn observe(protocol: &Protocol, mut discoveries: HashMap<&'static str, Path<State, Action>>) -> Outcome {
-    let mut outcome = Outcome { exhausted: false, counterexample: None, reached: Vec::new() };
+fn observe(protocol: &Protocol, mut discoveries: HashMap<&'static str, Path<State, Action>>) -> ModelOutcome {
+    let mut outcome = ModelOutcome { exhausted: false, counterexample: None, reached: Vec::new() };
     for property in protocol.properties() {
         let Some(path) = discoveries.remove(property.name) else { continue };
         let steps = path.into_vec();

@@ -5,7 +5,7 @@ use pgherd_core::postgres::{dump_contents::DumpError, quote::quote_identifier};
 use super::{load::Load, roles::create_placeholders, sessions::Session, tables::DatabaseInventory};
 use crate::{
     LoadError,
-    schema::{Encoding, Object, Stage, tokens::replace_tokens},
+    schema::{CreationStage, Encoding, Object, tokens::replace_tokens},
 };
 
 /// Returns a sentence for each role that is missing.
@@ -15,7 +15,7 @@ pub(super) async fn create_database(
     inventory: &DatabaseInventory,
     encoding: &Encoding,
 ) -> Result<Vec<String>, LoadError> {
-    let own: Vec<&Object> = objects.iter().filter(|object| object.stage == Stage::Database).collect();
+    let own: Vec<&Object> = objects.iter().filter(|object| object.stage == CreationStage::Database).collect();
     let (database, properties) = own.split_first().ok_or(DumpError::Damaged)?;
     let (old, name) = (database.find_target().ok_or(DumpError::Damaged)?, load.name());
     let rename = |sql: &str| replace_tokens(sql, old, &format!("DATABASE {name}"), usize::MAX);

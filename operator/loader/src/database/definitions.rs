@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use super::load::Load;
 use crate::{
     LoadError,
-    schema::{Definition, Encoding, Facts, Object, Plan, Stage},
+    schema::{CreationStage, Definition, Encoding, Facts, Object, Plan},
 };
 
 pub(super) struct Definer<'a> {
@@ -46,11 +46,11 @@ impl<'a> Definer<'a> {
         self.objects.iter().filter(|object| self.skipped.contains(&object.id)).map(Object::describe).collect()
     }
 
-    pub(super) async fn run_stage(&mut self, step: &'static str, stage: Stage) -> Result<(), LoadError> {
+    pub(super) async fn run_stage(&mut self, step: &'static str, stage: CreationStage) -> Result<(), LoadError> {
         let is_due = |object: &&Object| object.stage == stage && !self.created.contains(&object.id);
         let due: Vec<&Object> = self.objects.iter().filter(is_due).collect();
         self.load.begin_step(step, due.len() as u64);
-        let size = self.load.shares().count_batch(if stage == Stage::AfterRows { self.partitions } else { 0 });
+        let size = self.load.shares().count_batch(if stage == CreationStage::AfterRows { self.partitions } else { 0 });
         for batch in due.chunks(size) {
             self.load.await_turn().await;
             let batch: Vec<&Object> = batch.iter().copied().filter(|object| !self.skip_if_orphaned(object)).collect();
@@ -75,7 +75,8 @@ impl<'a> Definer<'a> {
         let mut by_table = BTreeMap::<i64, Vec<&Object>>::new();
         for index in self.objects.iter().filter(|object| self.facts.is_plain_index(object)) {
             let needed: Vec<&Object> = self.plan.list_dependencies(index).collect();
-            let are_there = needed.iter().all(|it| it.stage == Stage::BeforeRows && !self.skipped.contains(&it.id));
+            let are_there =
+                needed.iter().all(|it| it.stage == CreationStage::BeforeRows && !self.skipped.contains(&it.id));
             if let Some(table) = needed.iter().find(|it| it.is(&["TABLE", "MATERIALIZED VIEW"])).filter(|_| are_there) {
                 by_table.entry(table.id).or_default().push(index);
             }
@@ -121,7 +122,7 @@ impl<'a> Definer<'a> {
             let (mut failed, count) = (Vec::new(), due.len());
             for (view, refresh) in due {
                 self.load.await_turn().await;
-                let statements = self.render(Stage::AfterRows, std::slice::from_ref(&refresh));
+                let statements = self.render(CreationStage::AfterRows, std::slice::from_ref(&refresh));
                 match self.load.open_writer().await?.attempt(&statements).await? {
                     Some(why) => failed.push((view, refresh, why)),
                     None => self.load.advance(1),
@@ -168,7 +169,7 @@ impl<'a> Definer<'a> {
         let is_of_extension =
             self.plan.list_dependencies(object).count() < object.dependencies.len() || object.dependencies.is_empty();
         let lacks_extension = self.objects.iter().any(|it| it.kind == "EXTENSION" && self.skipped.contains(&it.id));
-        let is_consequence = object.stage != Stage::BeforeRows && is_of_extension && lacks_extension;
+        let is_consequence = object.stage != CreationStage::BeforeRows && is_of_extension && lacks_extension;
         self.skipped.insert(object.id);
         if is_consequence {
             return;
@@ -185,8 +186,8 @@ impl<'a> Definer<'a> {
     }
 
     /// One transaction with these definitions.
-    fn render(&self, stage: Stage, definitions: &[Definition]) -> String {
-        if stage == Stage::Last {
+    fn render(&self, stage: CreationStage, definitions: &[Definition]) -> String {
+        if stage == CreationStage::Last {
             return self.render_plainly(&definitions.iter().map(Definition::render_alone).collect::<String>());
         }
         let sandbox = self.load.name_sandbox();

@@ -16,7 +16,7 @@ use super::{
 use crate::{
     LoadError,
     protocol::State,
-    schema::{Encoding, FACTS, Facts, Stage},
+    schema::{CreationStage, Encoding, FACTS, Facts},
 };
 
 const NO_UTF8: &str = "Tables or columns have names that are not UTF-8. Rename them in the temporary copy first.";
@@ -40,7 +40,7 @@ pub(super) async fn load_and_prove(load: &Load<'_>) -> Result<State, LoadError> 
 
     let mut blockers = create_database(load, &objects, &inventory, &encoding).await?;
     let mut definer = Definer::new(load, &objects, &facts, &encoding, inventory.count_partitions());
-    definer.run_stage("creating the tables", Stage::BeforeRows).await?;
+    definer.run_stage("creating the tables", CreationStage::BeforeRows).await?;
     blockers.extend(definer.take_failures());
     if !blockers.is_empty() && !load.request.is_partly_enough {
         return Ok(State::Refused(blockers));
@@ -57,8 +57,8 @@ pub(super) async fn load_and_prove(load: &Load<'_>) -> Result<State, LoadError> 
     let (digests, mut differences) = rows::copy_all(load, &inventory.tables).await?;
     let sequences = sequences::copy_all(load, &inventory.sequences).await?;
     definer.build_plain_indexes().await?;
-    definer.run_stage("adding constraints and triggers", Stage::AfterRows).await?;
-    definer.run_stage("granting rights", Stage::Grants).await?;
+    definer.run_stage("adding constraints and triggers", CreationStage::AfterRows).await?;
+    definer.run_stage("granting rights", CreationStage::Grants).await?;
     let empty_views = definer.refresh_views().await?;
     let unanalyzed = rows::analyze(load, &inventory).await?;
     // An event trigger would fire for the sandboxes in which generated columns are compared.
@@ -66,7 +66,7 @@ pub(super) async fn load_and_prove(load: &Load<'_>) -> Result<State, LoadError> 
     differences.extend(
         proof::compare_rows(load, &inventory, &Evidence { digests: &digests, sequences, large_objects }).await?,
     );
-    definer.run_stage("creating event triggers", Stage::Last).await?;
+    definer.run_stage("creating event triggers", CreationStage::Last).await?;
     differences.extend(definer.take_failures());
     differences.extend(proof::compare_schemas(load, &inventory, (&objects, &encoding), definer.list_skipped()).await?);
     let proof_time = proof_began.elapsed();

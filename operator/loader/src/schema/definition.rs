@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use pgherd_core::postgres::quote::{quote_identifier, quote_literal};
 use serde::Serialize;
 
-use super::{Facts, Loan, LoanKind, Object, Stage, facts::Extension, tokens::replace_tokens};
+use super::{CreationStage, Facts, Loan, LoanKind, Object, facts::Extension, tokens::replace_tokens};
 
 /// PostgreSQL can evaluate an expression for these kinds, so their owners create them. Sequences go with their tables.
 const FOR_OWNERS: [&str; 22] = [
@@ -121,7 +121,7 @@ impl<'a> Plan<'a> {
             access_method: object.access_method.clone(),
             loans,
             extension: extension.cloned(),
-            is_quick: extension.is_none() && (object.stage == Stage::BeforeRows || !is_for_owner),
+            is_quick: extension.is_none() && (object.stage == CreationStage::BeforeRows || !is_for_owner),
             ..Definition::default()
         }
     }
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn only_quick_neighbours_of_one_role_without_loans_are_grouped() {
-        let late = Object { stage: Stage::AfterRows, ..object(7, "INDEX", "bob") };
+        let late = Object { stage: CreationStage::AfterRows, ..object(7, "INDEX", "bob") };
         let kinds = [(1, "ann"), (2, "ann"), (3, "ann"), (4, "ann"), (5, "bob")];
         let objects: Vec<Object> =
             kinds.map(|(oid, owner)| object(oid, "TABLE", owner)).into_iter().chain([late]).collect();

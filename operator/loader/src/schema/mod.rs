@@ -18,7 +18,7 @@ pub use self::{
     definition::{Definition, Plan, Reset, group_definitions},
     encoding::Encoding,
     facts::{FACTS, Facts, Loan, LoanKind},
-    object::{Object, Stage, parse_objects},
+    object::{CreationStage, Object, parse_objects},
 };
 
 /// The schema that has the sandbox's functions.

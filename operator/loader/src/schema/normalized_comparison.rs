@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Object, Stage, tokens::split_tokens};
+use super::{CreationStage, Object, tokens::split_tokens};
 
 /// The words with which the name of a type can go on.
 const TYPE_WORDS: [&str; 15] = [
@@ -31,7 +31,7 @@ const TYPE_WORDS: [&str; 15] = [
 pub(crate) fn list_differences(copy: &[Object], loaded: &[Object], skipped: &BTreeSet<String>) -> Vec<String> {
     let mut pairs = BTreeMap::<String, [Vec<&Object>; 2]>::new();
     for (side, objects) in [copy, loaded].into_iter().enumerate() {
-        for object in objects.iter().filter(|object| object.stage != Stage::Database) {
+        for object in objects.iter().filter(|object| object.stage != CreationStage::Database) {
             pairs.entry(object.describe()).or_default()[side].push(object);
         }
     }
@@ -57,7 +57,7 @@ fn describe(object: &Object, read: fn(&Object) -> Vec<&str>) -> ([&str; 3], Vec<
 }
 
 fn simplify(object: &Object) -> Vec<&str> {
-    if object.stage == Stage::Grants {
+    if object.stage == CreationStage::Grants {
         let mut lines: Vec<&str> = object.definition.lines().collect();
         lines.sort_unstable();
         return lines;

@@ -24,14 +24,14 @@ pub struct Object {
     pub access_method: String,
     /// Only dumps of PostgreSQL 17 and later say this.
     pub is_partitioned: bool,
-    pub stage: Stage,
+    pub stage: CreationStage,
     /// The numbers of the objects that it needs.
     pub dependencies: Vec<i64>,
 }
 
 /// When an object is created. The stages follow each other in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Stage {
+pub enum CreationStage {
     /// The database itself, and its grants, settings and comment.
     Database,
     #[default]
@@ -86,17 +86,17 @@ pub fn parse_objects(dump: &[u8], encoding: &Encoding) -> Result<Vec<Object>, Du
     let mut entries = parse_contents(dump)?;
     entries.retain(|entry| !["ENCODING", "STDSTRINGS", "SEARCHPATH"].contains(&entry.kind));
     let database = entries.iter().find(|entry| entry.kind == "DATABASE").map(|entry| entry.id);
-    let (mut objects, mut section) = (Vec::new(), Stage::BeforeRows);
+    let (mut objects, mut section) = (Vec::new(), CreationStage::BeforeRows);
     for entry in entries {
         // An attribute has no section of its own, and follows its object.
-        section = if entry.comes_after_rows { Stage::AfterRows } else { section };
+        section = if entry.comes_after_rows { CreationStage::AfterRows } else { section };
         let is_of_event_trigger = entry.catalog == 0 && entry.name.starts_with(b"EVENT TRIGGER ");
         let stage = match entry.kind {
-            "DATABASE" | "DATABASE PROPERTIES" => Stage::Database,
-            _ if database.is_some_and(|id| entry.dependencies.contains(&id)) => Stage::Database,
-            "ACL" | "ACL LANGUAGE" | "DEFAULT ACL" => Stage::Grants,
-            "EVENT TRIGGER" => Stage::Last,
-            "COMMENT" | "SECURITY LABEL" if is_of_event_trigger => Stage::Last,
+            "DATABASE" | "DATABASE PROPERTIES" => CreationStage::Database,
+            _ if database.is_some_and(|id| entry.dependencies.contains(&id)) => CreationStage::Database,
+            "ACL" | "ACL LANGUAGE" | "DEFAULT ACL" => CreationStage::Grants,
+            "EVENT TRIGGER" => CreationStage::Last,
+            "COMMENT" | "SECURITY LABEL" if is_of_event_trigger => CreationStage::Last,
             _ => section,
         };
         objects.push(decode(entry, stage, encoding).ok_or(DumpError::Damaged)?);
@@ -104,7 +104,7 @@ pub fn parse_objects(dump: &[u8], encoding: &Encoding) -> Result<Vec<Object>, Du
     Ok(objects)
 }
 
-fn decode(entry: DumpEntry<'_>, stage: Stage, encoding: &Encoding) -> Option<Object> {
+fn decode(entry: DumpEntry<'_>, stage: CreationStage, encoding: &Encoding) -> Option<Object> {
     Some(Object {
         id: entry.id,
         catalog: entry.catalog,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pgherd_core::postgres::comparison::{ComparedTable, ComparisonLine, Verdict};
+use pgherd_core::postgres::comparison::{ComparedTable, ComparisonLine, TableVerdict};
 use pgherd_crds::v1alpha1::postgres_cluster::MigrationPhase;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -89,22 +89,22 @@ async fn follow(primary: Instance<'_>) -> Result<Findings> {
     }
 }
 
-fn describe(verdict: Verdict) -> &'static str {
+fn describe(verdict: TableVerdict) -> &'static str {
     match verdict {
-        Verdict::Equal => "is equal",
-        Verdict::Differs => "DIFFERS",
-        Verdict::Changing => "changed too quickly to tell",
-        Verdict::Unchecked => "could not be read",
+        TableVerdict::Equal => "is equal",
+        TableVerdict::Differs => "DIFFERS",
+        TableVerdict::Changing => "changed too quickly to tell",
+        TableVerdict::Unchecked => "could not be read",
     }
 }
 
 /// The last sentence, and the exit code.
 fn summarize(tables: &[ComparedTable]) -> (String, i32) {
-    let list = |verdicts: &[Verdict]| {
+    let list = |verdicts: &[TableVerdict]| {
         let found = tables.iter().filter(|table| verdicts.contains(&table.result));
         found.map(|it| format!("{} in {}", it.table, it.database)).reduce(|all, next| format!("{all}, {next}"))
     };
-    match (list(&[Verdict::Differs]), list(&[Verdict::Changing, Verdict::Unchecked])) {
+    match (list(&[TableVerdict::Differs]), list(&[TableVerdict::Changing, TableVerdict::Unchecked])) {
         (Some(names), _) => (format!("These tables differ: {names}."), NEEDS_YOU),
         (None, Some(names)) => {
             (format!("No difference was found. These tables were not fully compared: {names}."), PARTLY_CHECKED)

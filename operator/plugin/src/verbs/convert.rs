@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use self::source::{Field, Kind, Note, Source};
-pub(super) use self::{passwords::PasswordCopy, source::Verdict};
+pub(super) use self::{passwords::PasswordCopy, source::FieldVerdict};
 use super::files::{list_files, parse_objects, read_text};
 use crate::{
     cli::{Cli, Connection, Convert},
@@ -26,10 +26,10 @@ use crate::{
     terminal,
 };
 
-const HEADINGS: [(Verdict, &str); 3] = [
-    (Verdict::NotNeeded, "pgherd does not need these fields:"),
-    (Verdict::Differs, "These things will be different:"),
-    (Verdict::NeedsYou, "These things need you:"),
+const HEADINGS: [(FieldVerdict, &str); 3] = [
+    (FieldVerdict::NotNeeded, "pgherd does not need these fields:"),
+    (FieldVerdict::Differs, "These things will be different:"),
+    (FieldVerdict::NeedsYou, "These things need you:"),
 ];
 
 const MAX_ENTRIES: usize = 1_000;
@@ -81,7 +81,7 @@ pub(crate) fn run(cli: &Cli, call: &Convert) -> Result<i32> {
         Some(_) => terminal::print(&format!("{:#}", json!(conversion)))?,
         None => print(&conversion)?,
     }
-    Ok(if conversion.notes.iter().any(|note| note.verdict == Verdict::NeedsYou) { NEEDS_YOU } else { DONE })
+    Ok(if conversion.notes.iter().any(|note| note.verdict == FieldVerdict::NeedsYou) { NEEDS_YOU } else { DONE })
 }
 
 fn explain_missing_cluster(documents: &[Value]) -> String {

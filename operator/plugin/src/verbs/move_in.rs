@@ -26,7 +26,7 @@ use serde_json::{Value, json};
 
 use self::{
     plan::Plan,
-    stage::{Names, Stage, decide_stage},
+    stage::{MoveStage, Names, decide_stage},
 };
 use super::{convert, take_over::preflight::Findings};
 use crate::{
@@ -96,7 +96,7 @@ pub(crate) async fn run(session: &Session, call: &MoveIn) -> Result<i32> {
     let moving = Move { session, call, names: Names::new(&call.change.name, &call.suffix) };
     let (old, new) = (moving.get_old().await?, session.api.find(CLUSTERS, &moving.names.new).await?);
     let stage = decide_stage(&moving.names, &old, new.as_ref())?;
-    if stage == Stage::Serving {
+    if stage == MoveStage::Serving {
         let plan = Plan::observe(&moving, old, new).await?;
         let findings = checks::observe_findings(&moving, &plan).await;
         if call.change.dry_run {
@@ -115,7 +115,7 @@ pub(crate) async fn run(session: &Session, call: &MoveIn) -> Result<i32> {
     } else {
         confirm_rest(&moving, stage).await?;
     }
-    if matches!(stage, Stage::Serving | Stage::Stopped) {
+    if matches!(stage, MoveStage::Serving | MoveStage::Stopped) {
         switch::run(&moving).await?;
     }
     let Names { old, new, .. } = &moving.names;
@@ -181,14 +181,14 @@ async fn prepare_and_check(moving: &Move<'_>, plan: &Plan) -> Result<()> {
     require_none(moving, &Findings { notes: Vec::new(), ..checks::observe_readiness(moving).await? })
 }
 
-async fn confirm_rest(moving: &Move<'_>, stage: Stage) -> Result<()> {
+async fn confirm_rest(moving: &Move<'_>, stage: MoveStage) -> Result<()> {
     let (Names { old, new, .. }, change) = (&moving.names, &moving.call.change);
     say_plan(moving, &stage.describe_rest(&moving.names))?;
     match stage {
-        Stage::Stopped => {
+        MoveStage::Stopped => {
             terminal::confirm_loss(change, &format!("{old} is stopped already, so writes are paused.")).await
         }
-        Stage::Promoted => terminal::confirm(change, &format!("{new} takes the writes already.")).await,
-        Stage::Serving | Stage::Demoted => Ok(()),
+        MoveStage::Promoted => terminal::confirm(change, &format!("{new} takes the writes already.")).await,
+        MoveStage::Serving | MoveStage::Demoted => Ok(()),
     }
 }

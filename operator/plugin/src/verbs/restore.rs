@@ -152,14 +152,14 @@ fn introduce(cluster: &Cluster, goal: Goal, now: &Zoned) -> Result<Vec<String>> 
 }
 
 /// What the status says about the end of a restore, in place or into a new cluster.
-struct Outcome<'a> {
+struct RestoreEnd<'a> {
     source_timeline: Option<u32>,
     last_transaction: Option<Timestamp>,
     differences: &'a [String],
 }
 
 /// The line that ends a restore of the cluster `name`.
-fn describe_result(name: &str, target: Option<&Target>, result: &Outcome<'_>, now: &Zoned) -> String {
+fn describe_result(name: &str, target: Option<&Target>, result: &RestoreEnd<'_>, now: &Zoned) -> String {
     let mut text = match (target.and_then(|it| it.time.time()), target.and_then(|it| it.lsn.given())) {
         (Some(target), _) => format!("{name} has what was committed by {}", time::second(target, now)),
         (None, Some(position)) => format!("{name} has what was committed up to {position}"),

@@ -19,7 +19,7 @@ use self::{
     preflight::observe_findings,
     progress::judge_demotion,
     proof::prove_replay,
-    token::{Stage, build_note, note_token},
+    token::{TokenStage, build_note, note_token},
 };
 use super::gitops::{find_gitops, print_for_git, refuse_if_managed, require_suspended};
 use crate::{
@@ -150,7 +150,7 @@ async fn resume_move(
     at_source: &Session,
     source: &Cluster,
 ) -> Result<i32> {
-    build_note(source, standby, Stage::Given)?;
+    build_note(source, standby, TokenStage::Given)?;
     let target = PromotionTarget::DemotionToken(source.status.handover.text().to_owned());
     if call.change.dry_run {
         return session.print_object(&Request::Promote(target).build_patch(standby));
@@ -238,10 +238,10 @@ async fn promote_with_token(
     if call.sync_suspended && find_gitops(&source.json).is_some() {
         print_for_git(session, &source.json, &Request::Demote { instances: 0 }.build_patch(source))?;
     }
-    note_token(source_api, source.name(), standby, Stage::Given).await?;
+    note_token(source_api, source.name(), standby, TokenStage::Given).await?;
     let promoted =
         promote(session, standby, PromotionTarget::DemotionToken(source.status.handover.text().to_owned())).await?;
-    if let Err(error) = note_token(source_api, source.name(), standby, Stage::Used).await {
+    if let Err(error) = note_token(source_api, source.name(), standby, TokenStage::Used).await {
         terminal::warn(&format!(
             "The regional switchover is complete, but the source could not be told that its token is used. {error}"
         ));

@@ -5,14 +5,14 @@ use std::{io::Write, process::ExitCode};
 use pgherd_backup::store::{Finding, ObjectStore, Tried, check_store as try_store};
 use serde_json::json;
 
-use super::{CheckStoreArgs, Outcome, Unused, print};
+use super::{CheckStoreArgs, CommandResult, Unused, print};
 use crate::commands::process::build_runtime;
 
 /// `pgherd check-store`: ends with 1 where pgherd can't work with the store.
 ///
 /// # Errors
 /// What kept it from trying, for standard error.
-pub fn check_store(CheckStoreArgs { store: args, json }: &CheckStoreArgs) -> Outcome {
+pub fn check_store(CheckStoreArgs { store: args, json }: &CheckStoreArgs) -> CommandResult {
     args.location.warn_of("check-store", &[Unused::SystemId, Unused::BackupId, Unused::Recipients, Unused::Identity]);
     let location = if args.instance { args.read_location()? } else { args.location.read_open()?.cluster };
     args.lower_priority()?;

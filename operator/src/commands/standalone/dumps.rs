@@ -5,14 +5,14 @@ use std::{os::fd::AsFd, process::ExitCode};
 use pgherd_backup::{dumps, store::ObjectStore};
 use pgherd_controllers::telemetry::error_chain;
 
-use super::{FetchDumpArgs, Outcome, StoreArgs, Unused, print};
+use super::{CommandResult, FetchDumpArgs, StoreArgs, Unused, print};
 use crate::commands::process::build_runtime;
 
 /// Prints the record of each complete dump, and warns of those that can't be read.
 ///
 /// # Errors
 /// What failed, for standard error.
-pub fn list_dumps(args: &StoreArgs) -> Outcome {
+pub fn list_dumps(args: &StoreArgs) -> CommandResult {
     args.location.warn_of("list-dumps", &[Unused::BackupId, Unused::Recipients]);
     let location = args.read_location()?;
     args.lower_priority()?;
@@ -32,7 +32,7 @@ pub fn list_dumps(args: &StoreArgs) -> Outcome {
 ///
 /// # Errors
 /// What failed, for standard error.
-pub fn fetch_dump(args: &FetchDumpArgs) -> Outcome {
+pub fn fetch_dump(args: &FetchDumpArgs) -> CommandResult {
     args.store.location.warn_of("fetch-dump", &[Unused::BackupId, Unused::Recipients]);
     let (location, id) = (args.store.read_location()?, &args.id);
     args.store.lower_priority()?;

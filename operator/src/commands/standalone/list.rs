@@ -9,7 +9,7 @@ use pgherd_backup::{
 use pgherd_core::backup::record::{BackupRecord, ClusterLocation};
 use serde_json::{Value, json};
 
-use super::{LocationArgs, Outcome, Unused};
+use super::{CommandResult, LocationArgs, Unused};
 use crate::commands::process::build_runtime;
 
 /// `pgherd list-backups`: one JSON object a line, of each database system the newest last. What cannot be read is named on standard error;
@@ -17,7 +17,7 @@ use crate::commands::process::build_runtime;
 ///
 /// # Errors
 /// What failed, for standard error.
-pub fn list(args: &LocationArgs) -> Outcome {
+pub fn list(args: &LocationArgs) -> CommandResult {
     args.warn_of("list-backups", &[Unused::BackupId, Unused::Recipients, Unused::Identity]);
     let location = args.read_open()?.cluster;
     build_runtime()?.block_on(async {

@@ -16,7 +16,7 @@ use pgherd_core::postgres::timeline::TimelineId;
 use serde::Serialize;
 use serde_json::json;
 
-use super::{LossesArgs, Outcome, Unused};
+use super::{CommandResult, LossesArgs, Unused};
 use crate::commands::process::build_runtime;
 
 /// The line of one loss.
@@ -37,7 +37,7 @@ struct Entry<'a> {
 ///
 /// # Errors
 /// What failed, for standard error.
-pub fn list_losses(args: &LossesArgs) -> Outcome {
+pub fn list_losses(args: &LossesArgs) -> CommandResult {
     args.store.location.warn_of("list-losses", &[Unused::BackupId, Unused::Recipients]);
     let location = args.store.read_location()?;
     args.store.lower_priority()?;
@@ -57,7 +57,7 @@ pub fn list_losses(args: &LossesArgs) -> Outcome {
     })
 }
 
-fn print(list: &LossList) -> Outcome {
+fn print(list: &LossList) -> CommandResult {
     let mut out = BufWriter::new(std::io::stdout().lock());
     let build_id = |lsn| format!("{}:{lsn}", list.history.timeline_at(lsn).0);
     for loss in &list.losses {

@@ -48,7 +48,7 @@ use pgherd_controllers::telemetry::error_chain;
 use super::process::{build_runtime, cancel_on_signal};
 
 /// What a command by hand ends with.
-type Outcome = Result<ExitCode, Box<dyn Error>>;
+type CommandResult = Result<ExitCode, Box<dyn Error>>;
 
 /// The store surely has no such file: recovery may end here.
 const ABSENT: u8 = 1;
@@ -59,7 +59,7 @@ pub(crate) const UNKNOWN: u8 = 255;
 ///
 /// # Errors
 /// What failed, for standard error.
-pub fn backup(args: &BackupArgs) -> Outcome {
+pub fn backup(args: &BackupArgs) -> CommandResult {
     pgherd_controllers::telemetry::logs::start_on_stderr();
     args.location.warn_of("backup", &[Unused::BackupId]);
     let mut options = BackupOptions::new(args.connect_options()?, args.location.read()?.cluster);
@@ -102,7 +102,7 @@ pub fn backup(args: &BackupArgs) -> Outcome {
 ///
 /// # Errors
 /// What failed, for standard error.
-pub fn restore(args: &RestoreArgs) -> Outcome {
+pub fn restore(args: &RestoreArgs) -> CommandResult {
     pgherd_controllers::telemetry::logs::start_on_stderr();
     args.location.warn_of("restore", &[Unused::Recipients]);
     let location = args.location.read()?;
@@ -161,7 +161,7 @@ pub fn restore(args: &RestoreArgs) -> Outcome {
 ///
 /// # Errors
 /// What failed, for standard error: the first object or file that is damaged or missing.
-pub fn verify(args: &VerifyArgs) -> Outcome {
+pub fn verify(args: &VerifyArgs) -> CommandResult {
     pgherd_controllers::telemetry::logs::start_on_stderr();
     args.location.warn_of("verify", &[Unused::Recipients]);
     let location = args.location.read()?;
@@ -226,7 +226,7 @@ pub fn fetch_wal(args: &FetchWalArgs) -> ExitCode {
     }
 }
 
-pub(crate) fn print(value: &serde_json::Value) -> Outcome {
+pub(crate) fn print(value: &serde_json::Value) -> CommandResult {
     use std::io::Write;
     writeln!(std::io::stdout().lock(), "{value}")?;
     Ok(ExitCode::SUCCESS)

@@ -19,14 +19,14 @@ use pgherd_core::backup::{
 };
 use serde_json::json;
 
-use super::{Outcome, PruneArgs, Unused, print, two_histories};
+use super::{CommandResult, PruneArgs, Unused, print, two_histories};
 use crate::commands::process::build_runtime;
 
 /// `pgherd prune`.
 ///
 /// # Errors
 /// What failed, for standard error.
-pub fn prune(args: &PruneArgs) -> Outcome {
+pub fn prune(args: &PruneArgs) -> CommandResult {
     pgherd_controllers::telemetry::logs::start_on_stderr();
     let mut options = read_options(args)?;
     args.location.warn_of("prune", &[Unused::Recipients, Unused::Identity]);
@@ -109,7 +109,12 @@ fn validate_ids(options: &PruneOptions, makers: &Makers, plan: &PrunePlan) -> Re
     }
 }
 
-async fn print_plan(store: &ObjectStore, location: &ClusterLocation, plan: &PrunePlan, makers: &Makers) -> Outcome {
+async fn print_plan(
+    store: &ObjectStore,
+    location: &ClusterLocation,
+    plan: &PrunePlan,
+    makers: &Makers,
+) -> CommandResult {
     for verdict in &plan.backups.keep {
         print(&json!({"keep": verdict.id, "madeBy": makers.get(&verdict.id), "why": verdict.why}))?;
     }

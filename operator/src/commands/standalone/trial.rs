@@ -10,7 +10,7 @@ use pgherd_backup::{
 use pgherd_core::backup::record::BackupLocation;
 use tokio_util::sync::CancellationToken;
 
-use super::{Outcome, VerifyArgs, print};
+use super::{CommandResult, VerifyArgs, print};
 use crate::commands::{
     process::{build_runtime, cancel_on_signal},
     verification::{Trial, job::summarize, verify_by_restore},
@@ -20,7 +20,7 @@ use crate::commands::{
 const SOCKETS: &str = "pgherd-verify";
 
 /// Restores into `data` and starts PostgreSQL there.
-pub(super) fn verify_by_start(args: &VerifyArgs, location: &BackupLocation, data: &Path) -> Outcome {
+pub(super) fn verify_by_start(args: &VerifyArgs, location: &BackupLocation, data: &Path) -> CommandResult {
     let sockets = std::env::temp_dir().join(format!("{SOCKETS}-{}", std::process::id()));
     let outcome = build_runtime()?.block_on(async {
         let cancel = CancellationToken::new();

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use pgherd_backup::layout::ObjectKind;
 use pgherd_controllers::job_api::mirror::MirrorSummary;
 
-use super::{Stage, run};
+use super::{MirroredDatabase, run};
 use crate::{
     faults::is_listing,
     proxy::{Fault, Proxy},
@@ -36,7 +36,7 @@ impl Requests {
 }
 
 /// Returns the run's summary, and the requests to the first store and to the mirror.
-async fn run_counted(what: &str, stage: &Stage, keep_last: u32) -> (MirrorSummary, [Requests; 2]) {
+async fn run_counted(what: &str, stage: &MirroredDatabase, keep_last: u32) -> (MirrorSummary, [Requests; 2]) {
     let mut config = stage.config(Some(keep_last));
     let proxies = [Proxy::start(&stage.site.minio.http_endpoint()), Proxy::start(&config.mirror.endpoint)];
     config.location.store.endpoint.clone_from(&proxies[0].endpoint);
@@ -49,14 +49,14 @@ async fn run_counted(what: &str, stage: &Stage, keep_last: u32) -> (MirrorSummar
     (summary, requests)
 }
 
-async fn list_mirrored_wal(stage: &Stage) -> Vec<String> {
+async fn list_mirrored_wal(stage: &MirroredDatabase) -> Vec<String> {
     let folder = ObjectKind::Wal.folder(&stage.config(None).target());
     stage.second.store().await.list(&folder).await.unwrap().into_iter().map(|(key, _)| key).collect()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_lists_the_wal_of_each_store_once_whether_it_copies_or_deletes() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     let mut made = vec![stage.back_up().await];
     let (_, first) = run_counted("the first run", &stage, 3).await;
     let (_, with_one) = run_counted("nothing new, one backup", &stage, 3).await;
@@ -82,7 +82,7 @@ async fn a_run_lists_the_wal_of_each_store_once_whether_it_copies_or_deletes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_that_is_deleted_in_the_mirror_during_a_copy_takes_the_place_of_no_other() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     let made = [stage.back_up().await, stage.back_up().await, stage.back_up().await];
     run(&stage.config(None)).await.unwrap();
     stage.archive("later").await;
@@ -103,7 +103,7 @@ async fn a_backup_that_is_deleted_in_the_mirror_during_a_copy_takes_the_place_of
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wal_that_could_not_be_copied_is_a_gap_in_the_window() {
-    let mut stage = Stage::new(Brand::Minio).await;
+    let mut stage = MirroredDatabase::new(Brand::Minio).await;
     stage.back_up().await;
     for name in ["second", "third"] {
         stage.archive(name).await;

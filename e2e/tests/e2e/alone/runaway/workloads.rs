@@ -12,7 +12,7 @@ pub(super) const SETUP: &str = "CREATE EXTENSION dblink;
 
 /// The best one comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Outcome {
+pub(super) enum WorkloadOutcome {
     Completes,
     FailsAlone,
     /// An innocent session has ended too.
@@ -20,17 +20,17 @@ pub(super) enum Outcome {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum WorkloadHost {
     Primary,
     Replica,
 }
 
 pub(super) struct Workload {
     pub name: &'static str,
-    pub place: Place,
+    pub place: WorkloadHost,
     pub script: String,
     /// What must come of it with the guard.
-    pub guarded: Outcome,
+    pub guarded: WorkloadOutcome,
 }
 
 /// Runs the statements one by one, and prints no result.
@@ -62,15 +62,15 @@ pub(super) fn list_fitting(limit_mib: u32) -> Vec<Workload> {
     // This shows whether the processor alone can bear the crowd of `list_excessive`.
     let crowd = "seq 12 | xargs -P 12 -I N psql app -qc 'CALL spin(15)'".to_owned();
     let rows = [
-        ("a count of distinct numbers", Place::Primary, count.clone()),
-        ("that count on a replica", Place::Replica, count),
-        ("an index build", Place::Primary, index),
-        ("one large JSON value", Place::Primary, json),
-        ("one large text in another encoding", Place::Primary, converted),
-        ("twelve busy queries at once", Place::Primary, crowd),
-        ("logical decoding", Place::Primary, decoding),
+        ("a count of distinct numbers", WorkloadHost::Primary, count.clone()),
+        ("that count on a replica", WorkloadHost::Replica, count),
+        ("an index build", WorkloadHost::Primary, index),
+        ("one large JSON value", WorkloadHost::Primary, json),
+        ("one large text in another encoding", WorkloadHost::Primary, converted),
+        ("twelve busy queries at once", WorkloadHost::Primary, crowd),
+        ("logical decoding", WorkloadHost::Primary, decoding),
     ];
-    rows.map(|(name, place, script)| Workload { name, place, script, guarded: Outcome::Completes }).into()
+    rows.map(|(name, place, script)| Workload { name, place, script, guarded: WorkloadOutcome::Completes }).into()
 }
 
 /// These want more than the limit.
@@ -96,13 +96,13 @@ pub(super) fn list_excessive(limit_mib: u32) -> Vec<Workload> {
         limit_mib / 7
     ));
     let rows = [
-        ("a huge sort", Place::Primary, sort.clone(), Outcome::FailsAlone),
-        ("that sort on a replica", Place::Replica, sort, Outcome::FailsAlone),
-        ("a buffer that keeps growing", Place::Primary, buffer, Outcome::FailsAlone),
-        ("a loop that catches errors", Place::Primary, stubborn, Outcome::FailsAlone),
-        ("a huge result in psql", Place::Primary, sql(&format!("{rows};")), Outcome::FailsAlone),
-        ("a pool of idle sessions", Place::Primary, pool, Outcome::Completes),
-        ("logical decoding of a huge transaction", Place::Primary, decoding, Outcome::FailsAlone),
+        ("a huge sort", WorkloadHost::Primary, sort.clone(), WorkloadOutcome::FailsAlone),
+        ("that sort on a replica", WorkloadHost::Replica, sort, WorkloadOutcome::FailsAlone),
+        ("a buffer that keeps growing", WorkloadHost::Primary, buffer, WorkloadOutcome::FailsAlone),
+        ("a loop that catches errors", WorkloadHost::Primary, stubborn, WorkloadOutcome::FailsAlone),
+        ("a huge result in psql", WorkloadHost::Primary, sql(&format!("{rows};")), WorkloadOutcome::FailsAlone),
+        ("a pool of idle sessions", WorkloadHost::Primary, pool, WorkloadOutcome::Completes),
+        ("logical decoding of a huge transaction", WorkloadHost::Primary, decoding, WorkloadOutcome::FailsAlone),
     ];
     let rows = rows.map(|(name, place, script, guarded)| Workload { name, place, script, guarded });
     rows.into_iter().chain([build_crowd(limit_mib)]).collect()
@@ -111,5 +111,10 @@ pub(super) fn list_excessive(limit_mib: u32) -> Vec<Workload> {
 /// Twelve queries take memory as fast as they can.
 pub(super) fn build_crowd(limit_mib: u32) -> Workload {
     let script = format!("seq 12 | xargs -P 12 -I N psql app -qc 'CALL hold({}, 3)'", limit_mib / 7);
-    Workload { name: "twelve medium queries at once", place: Place::Primary, script, guarded: Outcome::FailsAlone }
+    Workload {
+        name: "twelve medium queries at once",
+        place: WorkloadHost::Primary,
+        script,
+        guarded: WorkloadOutcome::FailsAlone,
+    }
 }

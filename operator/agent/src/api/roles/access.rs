@@ -50,7 +50,7 @@ pub(super) async fn let_in(
     report: &mut RolesReport,
 ) -> Result<(), Refusal> {
     let (name, level) = (&database.name, Level::from(database.access));
-    let place = Place { session, role: &role.name, database: name };
+    let place = RoleInDatabase { session, role: &role.name, database: name };
     let mut access = place.observe_access(stored).await?;
     if !role.ordinary || session.query(REACHES_SUPERUSER, &[&owner]).await?.is_empty() {
         place.note_by_hand(&mut access, level).await?;
@@ -82,18 +82,18 @@ pub(super) async fn shut_out(
     if session.query(exists, &[&database]).await?.is_empty() {
         return stored.replace_access(session, database, AccessRecord::default()).await;
     }
-    let place = Place { session: &sessions.open(database).await?, role: &stored.role.clone(), database };
+    let place = RoleInDatabase { session: &sessions.open(database).await?, role: &stored.role.clone(), database };
     place.apply(place.observe_access(stored).await?, Level::Nothing, stored, report).await
 }
 
 /// A role in the database of a session.
-struct Place<'a> {
+struct RoleInDatabase<'a> {
     session: &'a Session,
     role: &'a str,
     database: &'a str,
 }
 
-impl Place<'_> {
+impl RoleInDatabase<'_> {
     /// Without a record, the default privileges show what an earlier release has given, or a declaration under another name.
     async fn observe_access(&self, stored: &Stored) -> Result<AccessRecord, SqlError> {
         // The planner overrates the rows of functions, and compiling takes longer than running.

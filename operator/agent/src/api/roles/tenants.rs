@@ -4,7 +4,7 @@ use pgherd_core::postgres::{
     quote::{quote_identifier, quote_literal},
     roles::{
         RoleAttributes, WantedRole, render_role,
-        tenants::{Belonging, COMMENT_PREFIX, GROUP_PREFIX, LOCAL_GROUP, Marks, is_reserved, render_comment},
+        tenants::{Belonging, COMMENT_PREFIX, GROUP_PREFIX, LOCAL_GROUP, TenantMarks, is_reserved, render_comment},
     },
 };
 use serde_json::{Value, json};
@@ -20,9 +20,9 @@ const MARKS: &str = "SELECT * FROM (SELECT rolname::text, shobj_description(r.oi
 /// PostgreSQL fails one of two transactions that change the rights of the same database.
 static CLOSING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
-async fn observe_marks(session: &Session, role: Option<&str>) -> Result<Vec<Marks>, SqlError> {
+async fn observe_marks(session: &Session, role: Option<&str>) -> Result<Vec<TenantMarks>, SqlError> {
     let rows = session.query(MARKS, &[&GROUP_PREFIX, &COMMENT_PREFIX, &role]).await?;
-    Ok(rows.iter().map(|row| Marks { role: row.get(0), comment: row.get(1), groups: row.get(2) }).collect())
+    Ok(rows.iter().map(|row| TenantMarks { role: row.get(0), comment: row.get(1), groups: row.get(2) }).collect())
 }
 
 pub(super) async fn observe_belonging(
@@ -108,7 +108,7 @@ pub(super) async fn close_databases(session: &Session, sessions: &Sessions<'_>) 
     if request.tenant.is_none() && marked.is_empty() {
         return Ok(());
     }
-    let describe = |marks: &Marks| {
+    let describe = |marks: &TenantMarks| {
         let asks = request.tenant.is_some() && marks.judge(request, home) == Belonging::Own;
         json!({"role": marks.role, "wanted": marks.find_group(home), "present": marks.groups, "asks": asks})
     };

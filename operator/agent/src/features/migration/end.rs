@@ -17,7 +17,7 @@ use super::{
     servers::{
         access::Access,
         leader::{Answering, Leader, find_leader, identify},
-        objects::{Stage, clear, observe_source_name, observe_stage},
+        objects::{PublicationStage, clear, observe_source_name, observe_stage},
         side::{Side, last_limit, render_limits},
         statements::DATABASES,
         subscription::{drop_slot, drop_subscription, unsubscribe},
@@ -149,7 +149,7 @@ pub(crate) async fn clear_restored(agent: &Agent) -> Result<Vec<String>, SqlErro
             Err(error) if error.refusal().is_some() => continue,
             session => session?,
         };
-        if observe_stage(&session).await? == Stage::Untouched {
+        if observe_stage(&session).await? == PublicationStage::Untouched {
             continue;
         }
         session.execute("SET synchronous_commit = local").await?;
@@ -177,7 +177,7 @@ pub(super) async fn find_begun(layout: &Layout) -> Result<Side, MigrationError> 
     let mut databases = Vec::new();
     for name in names {
         let session = connect_here(layout, &name, TIMEOUT).await?;
-        if observe_stage(&session).await? != Stage::Untouched {
+        if observe_stage(&session).await? != PublicationStage::Untouched {
             databases.push((name, session));
         }
     }

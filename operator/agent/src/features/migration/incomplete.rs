@@ -3,7 +3,7 @@
 use pgherd_core::postgres::quote::quote_identifier;
 
 use super::servers::{
-    objects::{Stage, observe_stage},
+    objects::{PublicationStage, observe_stage},
     statements::SUBSCRIPTION,
 };
 use crate::postgres::sql::{Session, SqlError};
@@ -20,7 +20,7 @@ pub(super) async fn note(session: &Session, name: &str) -> Result<bool, SqlError
            SELECT FROM pg_subscription_rel WHERE srsubid = {SUBSCRIPTION} AND srsubstate IN ('i', 'd') \
            AND srrelid IS DISTINCT FROM to_regclass('pgherd_migration.mark'))"
     );
-    let has_only_schema = observe_stage(session).await? == Stage::Begun;
+    let has_only_schema = observe_stage(session).await? == PublicationStage::Begun;
     let is_incomplete = session.one(&query, &[&has_only_schema]).await?.get(0);
     if is_incomplete {
         session.execute(&format!("ALTER DATABASE {} SET {MARK} = on", quote_identifier(name))).await?;

@@ -18,7 +18,7 @@ use super::{
 use crate::{
     base::findings::{Findings, Severity},
     postgres::sql::SqlError,
-    state::migration::{MigrationMemory, Verdict},
+    state::migration::{AttemptVerdict, MigrationMemory},
 };
 
 /// What one step has found. All texts are for people.
@@ -96,7 +96,7 @@ impl Situation {
             true => pair.theirs.follows().await?,
             false => {
                 failback::is_wanted(pair.plan)
-                    && memory.failback.as_ref().is_none_or(|known| known.answer == Verdict::Works)
+                    && memory.failback.as_ref().is_none_or(|known| known.answer == AttemptVerdict::Works)
             }
         };
         Ok(MigrationOutlook {

@@ -13,7 +13,7 @@ use super::{
     servers::{
         journal::{Attempt, CutoverRequest, Journal},
         leader::{Leader, find_leader},
-        objects::{Stage, note_arrival, observe_stage},
+        objects::{PublicationStage, note_arrival, observe_stage},
         pair::Pair,
         plan::Plan,
         side::Side,
@@ -125,7 +125,7 @@ async fn find_loss(pair: Pair<'_>, journal: &mut Journal) -> Result<Option<Strin
     let lost = if pair.we_lead { LOST_HERE } else { LOST_THERE }.to_owned();
     // An address that leads to another server by mistake can be corrected.
     if let Some((_, session)) = pair.leader().databases.first()
-        && observe_stage(session).await? == Stage::Published
+        && observe_stage(session).await? == PublicationStage::Published
     {
         journal.lost = Some(lost.clone());
         journal.write(pair.ours).await?;

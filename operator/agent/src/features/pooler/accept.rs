@@ -11,7 +11,7 @@ use super::{
     certificates::Certificates,
     listing::Listing,
     settings::PEER_ID,
-    trial::{Verdict, try_settings},
+    trial::{TrialVerdict, try_settings},
 };
 use crate::base::causes::describe_chain;
 
@@ -30,7 +30,7 @@ type Wanted = (PoolerConfig, Result<Certificates, String>);
 
 /// What the trials have found.
 #[derive(Default)]
-struct Outcome {
+struct TrialFindings {
     /// None if there is no certificate that works.
     accepted: Option<Accepted>,
     parameters: ParameterRecord,
@@ -71,8 +71,8 @@ fn read_certificates() -> Result<Certificates, String> {
     Certificates::read_wanted().map_err(|error| error.to_string())
 }
 
-fn publish(shared: &Shared, outcome: Outcome) {
-    let Outcome { accepted, parameters, certificate_fault } = outcome;
+fn publish(shared: &Shared, outcome: TrialFindings) {
+    let TrialFindings { accepted, parameters, certificate_fault } = outcome;
     for (name, RefusedParameter { fault, .. }) in &parameters.refused {
         tracing::error!(name, ?fault, "PgBouncer refuses a parameter, and keeps its last accepted value");
     }
@@ -96,16 +96,16 @@ struct Trials<'a> {
 }
 
 impl Trials<'_> {
-    async fn run(&self, wanted: &Result<Certificates, String>) -> io::Result<Outcome> {
+    async fn run(&self, wanted: &Result<Certificates, String>) -> io::Result<TrialFindings> {
         let all = &self.listing.config.parameters;
         let none = BTreeMap::new();
         let why = match wanted {
-            Ok(files) if matches!(self.try_with(all, files).await?, Verdict::Works(_)) => {
+            Ok(files) if matches!(self.try_with(all, files).await?, TrialVerdict::Works(_)) => {
                 return Ok(self.accept(ParameterRecord { accepted: all.clone(), ..ParameterRecord::default() }, files));
             }
             Ok(files) => match self.try_with(&none, files).await? {
-                Verdict::Works(names) => return self.choose_parameters(files, &names).await,
-                Verdict::Fails(why) => why,
+                TrialVerdict::Works(names) => return self.choose_parameters(files, &names).await,
+                TrialVerdict::Fails(why) => why,
             },
             Err(why) => why.clone(),
         };
@@ -113,22 +113,25 @@ impl Trials<'_> {
             return Err(io::Error::other(format!("PgBouncer does not start with pgherd's own settings: {why}")));
         }
         for files in Certificates::list_earlier(self.last.map(|last| &last.certificates))? {
-            if let Verdict::Works(names) = self.try_with(&none, &files).await? {
-                return Ok(Outcome { certificate_fault: Some(why), ..self.choose_parameters(&files, &names).await? });
+            if let TrialVerdict::Works(names) = self.try_with(&none, &files).await? {
+                return Ok(TrialFindings {
+                    certificate_fault: Some(why),
+                    ..self.choose_parameters(&files, &names).await?
+                });
             }
         }
-        Ok(Outcome { certificate_fault: Some(why), ..Outcome::default() })
+        Ok(TrialFindings { certificate_fault: Some(why), ..TrialFindings::default() })
     }
 
     /// Adds one parameter after the other. `names` are those that PgBouncer knows.
-    async fn choose_parameters(&self, files: &Certificates, names: &[String]) -> io::Result<Outcome> {
+    async fn choose_parameters(&self, files: &Certificates, names: &[String]) -> io::Result<TrialFindings> {
         let mut record = ParameterRecord::default();
         for (name, wanted) in &self.listing.config.parameters {
             let own = self.last.and_then(|last| last.config.parameters.get(name));
             let earlier = own.into_iter().chain(self.listing.record.accepted.get(name)).filter(|it| *it != wanted);
             for value in [wanted].into_iter().chain(earlier) {
                 record.accepted.insert(name.clone(), value.clone());
-                if let Verdict::Works(_) = self.try_with(&record.accepted, files).await? {
+                if let TrialVerdict::Works(_) = self.try_with(&record.accepted, files).await? {
                     break;
                 }
                 record.accepted.remove(name);
@@ -139,12 +142,12 @@ impl Trials<'_> {
         Ok(self.accept(record, files))
     }
 
-    fn accept(&self, parameters: ParameterRecord, files: &Certificates) -> Outcome {
+    fn accept(&self, parameters: ParameterRecord, files: &Certificates) -> TrialFindings {
         let accepted = Accepted { config: self.configure(&parameters.accepted), certificates: files.clone() };
-        Outcome { accepted: Some(accepted), parameters, certificate_fault: None }
+        TrialFindings { accepted: Some(accepted), parameters, certificate_fault: None }
     }
 
-    async fn try_with(&self, parameters: &BTreeMap<String, String>, files: &Certificates) -> io::Result<Verdict> {
+    async fn try_with(&self, parameters: &BTreeMap<String, String>, files: &Certificates) -> io::Result<TrialVerdict> {
         try_settings(&self.folder, &self.configure(parameters), files).await
     }
 

@@ -24,7 +24,7 @@ use super::{
     lost::{close_former, list_outdated},
     pause::{Pause, Stop},
     primary::Instance,
-    settings::{FILE, Place, Route, pools_sessions, render_settings},
+    settings::{FILE, ListenAddress, Route, pools_sessions, render_settings},
 };
 use crate::{base::causes::describe_chain, network::tls::read_fingerprint};
 
@@ -75,7 +75,7 @@ impl Bouncer {
     pub(super) async fn lead(&mut self, server: &str, primary: Option<&Holder>, peers: &PoolerPeers) -> io::Result<()> {
         let Some(Accepted { config, certificates }) = self.shared.accepted.borrow().clone() else { return Ok(()) };
         let folder = self.shared.folder.clone();
-        let place = Place { folder: &folder, address: "*", port: POSTGRES_PORT };
+        let place = ListenAddress { folder: &folder, address: "*", port: POSTGRES_PORT };
         let route = Route { server, own_pod: &self.shared.pod, peers };
         let wanted = (render_settings(&config, place, route, &self.shared.tuning.borrow()), certificates);
         let former = std::mem::replace(&mut self.last_primary, primary.cloned());

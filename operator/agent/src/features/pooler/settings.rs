@@ -24,7 +24,7 @@ pub(super) const POOL_SIZE: &str = "default_pool_size";
 
 /// Where a PgBouncer listens.
 #[derive(Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct ListenAddress<'a> {
     /// It has the settings, the certificates and the unix socket.
     pub(super) folder: &'a Path,
     pub(super) address: &'a str,
@@ -63,8 +63,13 @@ pub(super) fn render_pod_host(config: &PoolerConfig, pod: &str) -> String {
 }
 
 /// Renders `pgbouncer.ini`. The operator has checked that the user's parameters change nothing of pgherd's own.
-pub(super) fn render_settings(config: &PoolerConfig, place: Place<'_>, route: Route<'_>, tuning: &Tuning) -> String {
-    let (Place { folder, address, port }, Route { server, own_pod, peers }) = (place, route);
+pub(super) fn render_settings(
+    config: &PoolerConfig,
+    place: ListenAddress<'_>,
+    route: Route<'_>,
+    tuning: &Tuning,
+) -> String {
+    let (ListenAddress { folder, address, port }, Route { server, own_pod, peers }) = (place, route);
     let is_service = server == name_replica_service(config);
     let host = if is_service { format!("{server}.{}.svc", config.namespace) } else { render_pod_host(config, server) };
     let file = |name: &str| folder.join(name).display().to_string();
@@ -144,7 +149,7 @@ mod tests {
     /// The configuration is that of an operator of 0.10.0.
     fn render(target: &str, parameters: &Value, server: &str) -> String {
         let config = json!({"cluster": "shop", "namespace": "web", "target": target, "poolMode": "session", "parameters": parameters});
-        let place = Place { folder: Path::new("/run/x"), address: "*", port: POSTGRES_PORT };
+        let place = ListenAddress { folder: Path::new("/run/x"), address: "*", port: POSTGRES_PORT };
         let route = Route { server, own_pod: "a", peers: &PoolerPeers::default() };
         let tuning = Tuning { pool_size: Some(40), ..Tuning::default() };
         render_settings(&serde_json::from_value(config).unwrap(), place, route, &tuning)

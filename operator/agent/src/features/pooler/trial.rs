@@ -23,7 +23,7 @@ use super::{
     bouncer::{build_command, spawn},
     certificates::Certificates,
     console::Console,
-    settings::{FILE, Place, Route, Tuning, render_settings, write_users},
+    settings::{FILE, ListenAddress, Route, Tuning, render_settings, write_users},
 };
 use crate::base::causes::describe_chain;
 
@@ -32,7 +32,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(5);
 const LOG: &str = "log";
 
-pub(super) enum Verdict {
+pub(super) enum TrialVerdict {
     /// With the names of all settings that this PgBouncer knows.
     Works(Vec<String>),
     /// With PgBouncer's reason.
@@ -40,9 +40,13 @@ pub(super) enum Verdict {
 }
 
 /// The trial runs in `folder`, and listens only on the pod's own loopback address.
-pub(super) async fn try_settings(folder: &Path, config: &PoolerConfig, files: &Certificates) -> io::Result<Verdict> {
+pub(super) async fn try_settings(
+    folder: &Path,
+    config: &PoolerConfig,
+    files: &Certificates,
+) -> io::Result<TrialVerdict> {
     let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
-    let place = Place { folder, address: "127.0.0.1", port };
+    let place = ListenAddress { folder, address: "127.0.0.1", port };
     let route = Route { server: "none", own_pod: "", peers: &PoolerPeers::default() };
     fs::create_dir_all(folder)?;
     files.write(folder)?;
@@ -64,9 +68,9 @@ pub(super) async fn try_settings(folder: &Path, config: &PoolerConfig, files: &C
         }
     }
     Ok(match answer {
-        Ok(names) => Verdict::Works(names),
+        Ok(names) => TrialVerdict::Works(names),
         Err(error) => {
-            Verdict::Fails(find_error(&String::from_utf8_lossy(&log)).unwrap_or_else(|| describe_chain(&error)))
+            TrialVerdict::Fails(find_error(&String::from_utf8_lossy(&log)).unwrap_or_else(|| describe_chain(&error)))
         }
     })
 }

@@ -18,7 +18,7 @@ use tokio::{sync::watch, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 pub use self::error::ScriptError;
-use self::run::{Outcome, run_script};
+use self::run::{ScriptOutcome, run_script};
 use crate::{
     base::layout::Layout,
     state::{agent::Agent, script_runner::Run},
@@ -86,8 +86,8 @@ async fn run_all(
         let name = script.plan.name.clone();
         report.send_replace(ScriptsReport::Running { name: name.clone() });
         match run_script(&layout, script, &stop).await {
-            Ok(Outcome::Ran | Outcome::RanBefore) => {}
-            Ok(Outcome::RanWithOtherText) => outdated.push(name),
+            Ok(ScriptOutcome::Ran | ScriptOutcome::RanBefore) => {}
+            Ok(ScriptOutcome::RanWithOtherText) => outdated.push(name),
             Err(error) => {
                 report.send_replace(match error {
                     ScriptError::Failed(why) => ScriptsReport::Failed { name, why },

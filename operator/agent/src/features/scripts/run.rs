@@ -22,7 +22,7 @@ use crate::{base::layout::Layout, postgres::sql::Session};
 /// pgherd sets no time limit for a script. A `statement_timeout` of the role or the database applies.
 const UNLIMITED: Duration = Duration::MAX;
 
-pub(super) enum Outcome {
+pub(super) enum ScriptOutcome {
     Ran,
     RanBefore,
     /// It runs only once, and its text has changed since then.
@@ -34,7 +34,7 @@ pub(super) async fn run_script(
     layout: &Layout,
     script: &Script,
     stop: &CancellationToken,
-) -> Result<Outcome, ScriptError> {
+) -> Result<ScriptOutcome, ScriptError> {
     let (plan, sha256) = (&script.plan, hash_text(&script.text));
     let admin = connect_admin(layout, &plan.database).await.map_err(|error| {
         ScriptError::of_own_statement(&error, "declare the database in spec.roles, or correct the script's database")
@@ -61,7 +61,7 @@ pub(super) async fn run_script(
     match stop.run_until_cancelled(run_transaction(session, &attempt, plan, &statements)).await {
         Some(Ok(())) => {
             tracing::info!(script = plan.name, database = plan.database, sha256 = record.sha256, "ran a script");
-            Ok(Outcome::Ran)
+            Ok(ScriptOutcome::Ran)
         }
         Some(Err(error @ ScriptError::Interrupted(_))) => Err(error),
         Some(Err(error @ ScriptError::Failed(_))) => {
@@ -133,10 +133,10 @@ async fn adopt_records(
 }
 
 /// None if the script is due.
-fn decide_skip(plan: &ScriptPlan, record: Option<Record>, sha256: &str) -> Option<Outcome> {
+fn decide_skip(plan: &ScriptPlan, record: Option<Record>, sha256: &str) -> Option<ScriptOutcome> {
     match (plan.repeat, record?.sha256 == sha256) {
-        (ScriptRepeat::Never | ScriptRepeat::IfChanged, true) => Some(Outcome::RanBefore),
-        (ScriptRepeat::Never, false) => Some(Outcome::RanWithOtherText),
+        (ScriptRepeat::Never | ScriptRepeat::IfChanged, true) => Some(ScriptOutcome::RanBefore),
+        (ScriptRepeat::Never, false) => Some(ScriptOutcome::RanWithOtherText),
         (ScriptRepeat::IfChanged, false) | (ScriptRepeat::InEachCopy, _) => None,
     }
 }

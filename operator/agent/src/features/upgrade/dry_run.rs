@@ -47,7 +47,7 @@ const WAITING: &str = "SELECT FROM pg_stat_get_backend_idset() id, unnest(CASE W
     THEN pg_blocking_pids(pg_stat_get_backend_pid(id)) END) blocker, pg_stat_get_activity(blocker) dump WHERE dump.application_name = $1";
 
 /// Why a dry run has not passed.
-pub(super) enum Outcome {
+pub(super) enum DryRunFailure {
     /// With the sentence for the user, and with PostgreSQL's own error.
     Refused {
         why: String,
@@ -58,7 +58,7 @@ pub(super) enum Outcome {
     Yielded(Shortage),
 }
 
-impl<E: std::error::Error + 'static> From<E> for Outcome {
+impl<E: std::error::Error + 'static> From<E> for DryRunFailure {
     fn from(error: E) -> Self {
         Self::Skipped(describe_chain(&error))
     }
@@ -79,7 +79,7 @@ pub(super) async fn perform_dry_run(
     data: &Path,
     next: &PrivateServer<'_>,
     spare_memory: Option<u64>,
-) -> Result<Result<(), Outcome>, UpgradeError> {
+) -> Result<Result<(), DryRunFailure>, UpgradeError> {
     let outcome = start_and_load(data, next, spare_memory).await;
     next.discard().await.map(|()| outcome)
 }
@@ -92,8 +92,9 @@ pub(super) fn find_live_socket(data: &Path) -> Option<(PathBuf, u16)> {
     Some((lines.next()?.into(), port))
 }
 
-async fn start_and_load(data: &Path, next: &PrivateServer<'_>, spare_memory: Option<u64>) -> Result<(), Outcome> {
-    let (sockets, port) = find_live_socket(data).ok_or(Outcome::Skipped("the primary was not running".to_owned()))?;
+async fn start_and_load(data: &Path, next: &PrivateServer<'_>, spare_memory: Option<u64>) -> Result<(), DryRunFailure> {
+    let (sockets, port) =
+        find_live_socket(data).ok_or(DryRunFailure::Skipped("the primary was not running".to_owned()))?;
     let sockets = sockets.as_path();
     let connect = async |database: &str| Session::connect(sockets, port, database, TIMEOUT).await;
     let size = Size::observe(&connect).await?;
@@ -108,14 +109,14 @@ async fn start_and_load(data: &Path, next: &PrivateServer<'_>, spare_memory: Opt
         .sum();
     let room = observe_room(data).map_or(0, |room| room.free);
     if let Some(why) = find_shortage(&size, free_locks, spare_memory, room.saturating_sub(4 * wal_bytes)) {
-        return Err(Outcome::Skipped(why.to_owned()));
+        return Err(DryRunFailure::Skipped(why.to_owned()));
     }
     let options = next.configure(&format!("{SETTINGS}min_wal_size = {wal_bytes}B\nmax_wal_size = {wal_bytes}B\n"))?;
     next.start(&format!("-b {options} {}", size.render_lock_option(observe_major(next.data)))).await?;
     let spare = Spare { folder: next.folder.to_owned(), next: next.data.to_owned(), memory: spare_memory, room };
     tokio::select! {
         loaded = dry_run.load_all(&size.databases) => loaded,
-        shortage = spare.await_shortage() => Err(Outcome::Yielded(shortage)),
+        shortage = spare.await_shortage() => Err(DryRunFailure::Yielded(shortage)),
     }
 }
 
@@ -134,7 +135,7 @@ fn find_shortage(size: &Size, free_locks: u64, spare_memory: Option<u64>, room: 
 }
 
 impl UpgradeDryRun<'_> {
-    async fn load_all(&self, databases: &[String]) -> Result<(), Outcome> {
+    async fn load_all(&self, databases: &[String]) -> Result<(), DryRunFailure> {
         // On the volume, because the other folders count as memory.
         let file = self.next.data.join("rehearsal.dump").display().to_string();
         self.dump("pg_dumpall", "postgres", &["--globals-only", "--file", &file]).await?;
@@ -150,7 +151,7 @@ impl UpgradeDryRun<'_> {
         Ok(())
     }
 
-    async fn dump(&self, program: &str, database: &str, more: &[&str]) -> Result<(), Outcome> {
+    async fn dump(&self, program: &str, database: &str, more: &[&str]) -> Result<(), DryRunFailure> {
         let usual = [
             "--binary-upgrade",
             "--quote-all-identifiers",
@@ -163,7 +164,7 @@ impl UpgradeDryRun<'_> {
             while self.watcher.query(WAITING, &[&APPLICATION]).await?.is_empty() {
                 sleep(WATCH_EVERY).await;
             }
-            Err(Outcome::Skipped("a client waited for one of its locks".to_owned()))
+            Err(DryRunFailure::Skipped("a client waited for one of its locks".to_owned()))
         };
         let output = tokio::select! {
             output = self.run(program, self.live, database, &arguments) => output?,
@@ -172,11 +173,11 @@ impl UpgradeDryRun<'_> {
         if output.status.success() {
             Ok(())
         } else {
-            Err(Outcome::Skipped(format!("{program} failed: {}", describe_errors(&output))))
+            Err(DryRunFailure::Skipped(format!("{program} failed: {}", describe_errors(&output))))
         }
     }
 
-    async fn load(&self, program: &str, database: &str, arguments: &[&str], what: &str) -> Result<(), Outcome> {
+    async fn load(&self, program: &str, database: &str, arguments: &[&str], what: &str) -> Result<(), DryRunFailure> {
         let output = self.run(program, (self.next.folder, PORT), database, arguments).await?;
         if output.status.success() {
             return Ok(());
@@ -186,8 +187,8 @@ impl UpgradeDryRun<'_> {
         let is_of_schema =
             |line: &&str| !OF_MACHINE.iter().any(|class| line.starts_with(class)) && !lacks_live_role(line);
         Err(match error.filter(is_of_schema) {
-            Some(error) => Outcome::Refused { why, error: error.to_owned() },
-            None => Outcome::Skipped(why),
+            Some(error) => DryRunFailure::Refused { why, error: error.to_owned() },
+            None => DryRunFailure::Skipped(why),
         })
     }
 
@@ -198,7 +199,7 @@ impl UpgradeDryRun<'_> {
         (sockets, port): (&Path, u16),
         database: &str,
         more: &[&str],
-    ) -> Result<Output, Outcome> {
+    ) -> Result<Output, DryRunFailure> {
         let login = observe_superuser(sockets, port);
         let connection = render_conninfo(&[
             ("host", &sockets.display().to_string()),

@@ -15,7 +15,7 @@ use pgherd_core::{
 
 use super::{
     UpgradeError,
-    dry_run::{Outcome, perform_dry_run},
+    dry_run::{DryRunFailure, perform_dry_run},
     finish::{finish, observe_pending},
     install_user::validate_install_user,
     notes::{Note, read_warnings},
@@ -86,29 +86,29 @@ impl Upgrade {
     async fn dry_run_with_note(&self, spare_memory: Option<u64>) -> Result<Option<String>, UpgradeError> {
         self.write_note(Note::Stopped, "an earlier dry run was interrupted")?;
         let outcome = self.dry_run_until_sure(spare_memory).await;
-        let stopped = if let Ok(Err(Outcome::Yielded(shortage))) = &outcome { shortage.explain() } else { "" };
+        let stopped = if let Ok(Err(DryRunFailure::Yielded(shortage))) = &outcome { shortage.explain() } else { "" };
         self.write_note(Note::Stopped, stopped)?;
         match outcome? {
             Ok(()) => Ok(None),
-            Err(Outcome::Yielded(shortage)) => Ok(Some(shortage.explain().to_owned())),
-            Err(Outcome::Skipped(why)) => Ok(Some(why)),
-            Err(Outcome::Refused { why, .. }) => Err(UpgradeError::DryRun(why)),
+            Err(DryRunFailure::Yielded(shortage)) => Ok(Some(shortage.explain().to_owned())),
+            Err(DryRunFailure::Skipped(why)) => Ok(Some(why)),
+            Err(DryRunFailure::Refused { why, .. }) => Err(UpgradeError::DryRun(why)),
         }
     }
 
     /// pg_upgrade dumps a server without clients, but the dry run can meet a schema that is being changed. Such an error does not
     /// come a second time.
-    async fn dry_run_until_sure(&self, spare_memory: Option<u64>) -> Result<Result<(), Outcome>, UpgradeError> {
+    async fn dry_run_until_sure(&self, spare_memory: Option<u64>) -> Result<Result<(), DryRunFailure>, UpgradeError> {
         let (data, next) = (&self.volume.data, self.server(&self.volume.next));
         let first = match perform_dry_run(data, &next, spare_memory).await? {
-            Err(Outcome::Refused { error, .. }) => error,
+            Err(DryRunFailure::Refused { error, .. }) => error,
             outcome => return Ok(outcome),
         };
         self.volume.settle()?;
         self.make_next().await?;
         Ok(match perform_dry_run(data, &next, spare_memory).await? {
-            Err(Outcome::Refused { error, .. }) if error != first => {
-                Err(Outcome::Skipped("the schemas kept changing meanwhile".to_owned()))
+            Err(DryRunFailure::Refused { error, .. }) if error != first => {
+                Err(DryRunFailure::Skipped("the schemas kept changing meanwhile".to_owned()))
             }
             outcome => outcome,
         })

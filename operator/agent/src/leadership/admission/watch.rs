@@ -19,7 +19,7 @@ use crate::{
         sql::SqlError,
     },
     state::{
-        admission::{Entry, Stage},
+        admission::{AdmissionStage, Entry},
         agent::Agent,
     },
 };
@@ -50,7 +50,7 @@ async fn watch_voters(agent: &Agent, entry: &Entry) {
     let (generation, admission) = (entry.generation, &agent.server.admission);
     let mut session: Option<Box<dyn LocalSession>> = None;
     let mut ended_at: Option<Lsn> = None;
-    while admission.stage(generation) == Stage::Closed && agent.server.postgres.generation() == generation {
+    while admission.stage(generation) == AdmissionStage::Closed && agent.server.postgres.generation() == generation {
         let looked = look(agent, &mut session).await;
         if let (Ok(Some(seen)), None) = (&looked, ended_at) {
             // Taken at the first look after the recovery: nobody but pgherd has been let in since.
@@ -70,7 +70,7 @@ async fn watch_voters(agent: &Agent, entry: &Entry) {
                         closed_ms = u64::try_from(waited.as_millis()).unwrap_or(u64::MAX),
                         "enough voters have what this primary started with: clients are let in"
                     );
-                    admission.advance(generation, Stage::Closed, Stage::Passed);
+                    admission.advance(generation, AdmissionStage::Closed, AdmissionStage::Passed);
                     agent.wake.notify_one();
                     return;
                 }

@@ -48,7 +48,7 @@ impl Baseline {
 
 /// What one comparison has shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum ComparisonOutcome {
     Equal,
     /// A second copy would correct it. The text is for people, as is the next one.
     Differs(String),
@@ -60,7 +60,7 @@ pub(crate) enum Outcome {
 
 struct Proof {
     stamp: Stamp,
-    outcome: Outcome,
+    outcome: ComparisonOutcome,
     /// When the table is read again, although its stamp is the same.
     until: Option<Instant>,
 }
@@ -86,17 +86,17 @@ impl Proofs {
     pub(crate) fn inherit(baseline: Baseline) -> Self {
         let proofs = Self::default();
         for (table, stamp) in baseline.tables {
-            proofs.note(table, Stamp { writes: 0, ..stamp }, Outcome::Equal, Duration::ZERO);
+            proofs.note(table, Stamp { writes: 0, ..stamp }, ComparisonOutcome::Equal, Duration::ZERO);
         }
         proofs
     }
 
     /// `stamp` must be from before the reading, which has `taken` so long.
-    pub(crate) fn note(&self, table: TableName, stamp: Stamp, outcome: Outcome, taken: Duration) {
+    pub(crate) fn note(&self, table: TableName, stamp: Stamp, outcome: ComparisonOutcome, taken: Duration) {
         let rest = match outcome {
-            Outcome::Equal => None,
-            Outcome::Differs(_) | Outcome::Unfit(_) => Some(SHORTEST_REST),
-            Outcome::Busy(_) => Some(REST_OF_BUSY),
+            ComparisonOutcome::Equal => None,
+            ComparisonOutcome::Differs(_) | ComparisonOutcome::Unfit(_) => Some(SHORTEST_REST),
+            ComparisonOutcome::Busy(_) => Some(REST_OF_BUSY),
         };
         let until = rest.map(|rest| Instant::now() + rest.max(taken * REST_FACTOR));
         self.lock().insert(table, Proof { stamp, outcome, until });
@@ -111,10 +111,10 @@ impl Proofs {
             }
             match proof.map(|proof| proof.outcome.clone()) {
                 None => tally.unknown += 1,
-                Some(Outcome::Equal) => tally.equal.push(table.clone()),
-                Some(Outcome::Busy(time)) => tally.busy.push((table.clone(), time)),
-                Some(Outcome::Differs(how)) => tally.differing.push((table.clone(), how)),
-                Some(Outcome::Unfit(why)) => tally.unfit.push((table.clone(), why)),
+                Some(ComparisonOutcome::Equal) => tally.equal.push(table.clone()),
+                Some(ComparisonOutcome::Busy(time)) => tally.busy.push((table.clone(), time)),
+                Some(ComparisonOutcome::Differs(how)) => tally.differing.push((table.clone(), how)),
+                Some(ComparisonOutcome::Unfit(why)) => tally.unfit.push((table.clone(), why)),
             }
         }
         tally
@@ -155,7 +155,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_difference_stays_known_while_its_table_is_read_again() {
         let (proofs, baseline) = (Proofs::inherit(baseline(Default::default())), baseline(Default::default()));
-        proofs.note(name("b"), Stamp::default(), Outcome::Differs(String::new()), Duration::from_secs(1));
+        proofs.note(name("b"), Stamp::default(), ComparisonOutcome::Differs(String::new()), Duration::from_secs(1));
         assert_eq!(proofs.tally(&baseline).due, []);
         tokio::time::advance(Duration::from_secs(10)).await;
         let tally = proofs.tally(&baseline);

@@ -7,7 +7,7 @@ use pgherd_core::{
     agent_api::{DataSource, Phase, RecoveryTarget, SourceReport, WalJudge},
     backup::{
         record::BackupLocation,
-        unfinished::{Intent, Sequel, Stage},
+        unfinished::{Intent, RestoreStage, Sequel},
     },
     cluster::register::Register,
     postgres::timeline::TimelineId,
@@ -175,7 +175,7 @@ impl Recovery<'_> {
             // The first start replaces the source's configuration.
             SourceFiles::keep(pgdata)?;
             apply_signal_file(pgdata, Some("recovery.signal")).map_err(PostgresError::from)?;
-            note_stage(&agent.layout, intent, Stage::Replay)?;
+            note_stage(&agent.layout, intent, RestoreStage::Replay)?;
         }
         let (location, history) = (plan.location.cluster.clone(), Some(plan.history.clone()));
         agent.archive.set_recovery_source(Some(RecoverySource {

@@ -1,7 +1,7 @@
 //! Whether this follower meets the target of `promote`. For a planned move it also checks the token, and has PostgreSQL replay it.
 
 use pgherd_core::{
-    agent_api::{FollowerStage, PromotionTarget, Verdict},
+    agent_api::{FollowerStage, PromotionTarget, PromotionVerdict},
     cluster::standby::{
         following::ArchiveOutline,
         target::{has_replayed, judge_time, judge_time_at_break, judge_token},
@@ -22,7 +22,7 @@ pub(super) async fn judge(
     followed: &mut Followed,
     watch: &mut SourceWatch,
     target: &PromotionTarget,
-) -> Result<Verdict, StepError> {
+) -> Result<PromotionVerdict, StepError> {
     let is_following = followed.stage == FollowerStage::Following;
     let verdict = match target {
         PromotionTarget::Reached(time) => match watch.find_break(followed.reached.lsn).filter(|_| is_following) {
@@ -34,15 +34,15 @@ pub(super) async fn judge(
         PromotionTarget::DemotionToken(token)
             if followed.demotion_token.as_ref() == Some(token) && followed.reached.lsn >= token.end() =>
         {
-            Verdict::Met
+            PromotionVerdict::Met
         }
         PromotionTarget::DemotionToken(_) => {
-            Verdict::Pending("its data has left the source's history before the token".to_owned())
+            PromotionVerdict::Pending("its data has left the source's history before the token".to_owned())
         }
     };
     Ok(match verdict {
-        Verdict::Met if is_following && agent.server.sample().is_none() => {
-            Verdict::Pending("PostgreSQL does not answer yet".to_owned())
+        PromotionVerdict::Met if is_following && agent.server.sample().is_none() => {
+            PromotionVerdict::Pending("PostgreSQL does not answer yet".to_owned())
         }
         verdict => verdict,
     })
@@ -54,34 +54,34 @@ fn judge_demotion_token(
     followed: &mut Followed,
     watch: &SourceWatch,
     token: &DemotionToken,
-) -> Result<Verdict, StepError> {
+) -> Result<PromotionVerdict, StepError> {
     let location = locate_source(agent, Some(&followed.system_id))?.cluster;
     let found = watch.found(&location).filter(|_| watch.is_recent());
     let verdict = match found {
         Some(Ok(look)) => match look.notes.find_user(token).and_then(|user| explain_used(agent, user)) {
-            Some(why) => Verdict::Refused(why),
+            Some(why) => PromotionVerdict::Refused(why),
             None => judge_token(token, &followed.system_id, &followed.reached, &look.outline),
         },
-        _ if followed.demotion_token.as_ref() == Some(token) => Verdict::Met,
-        Some(Err(_)) => Verdict::Pending(format!(
+        _ if followed.demotion_token.as_ref() == Some(token) => PromotionVerdict::Met,
+        Some(Err(_)) => PromotionVerdict::Pending(format!(
             "the token can't be checked, because the source's archive can't be read. Repair what the condition Standby names. {OR_ACCEPT_LOSS}"
         )),
-        None => Verdict::Pending("the token is being checked against the source's archive".to_owned()),
+        None => PromotionVerdict::Pending("the token is being checked against the source's archive".to_owned()),
     };
-    let accepted = (verdict == Verdict::Met).then(|| token.clone());
+    let accepted = (verdict == PromotionVerdict::Met).then(|| token.clone());
     if followed.demotion_token != accepted {
         followed.demotion_token.clone_from(&accepted);
         followed.write(&agent.layout.pgdata)?;
     }
     agent.archive.feed.set_last_segment(accepted.zip(agent.server.last_sample().map(|sample| sample.segment_bytes)));
-    if verdict != Verdict::Met || has_replayed(token, &followed.reached) {
+    if verdict != PromotionVerdict::Met || has_replayed(token, &followed.reached) {
         return Ok(verdict);
     }
     if let Some(broken) = watch.find_break(followed.reached.lsn) {
-        return Ok(Verdict::Pending(format!("{broken}. {OR_ACCEPT_LOSS}")));
+        return Ok(PromotionVerdict::Pending(format!("{broken}. {OR_ACCEPT_LOSS}")));
     }
     let missing = found.and_then(|found| find_missing(&found.as_ref().ok()?.outline, followed, token));
-    Ok(Verdict::Pending(match missing {
+    Ok(PromotionVerdict::Pending(match missing {
         Some(name) => format!(
             "the source's archive lacks the WAL segment {name}, which comes before the token. Check that \
              spec.bootstrap.recovery.from names the object store to which the source archived last, or put the segment back. {OR_ACCEPT_LOSS}"

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pgherd_backup::recovery_plan::SourceScan;
 use pgherd_core::{
-    agent_api::{FollowerStage, Phase, PromotionTarget, Reached, Trouble, TroubleKind, Verdict},
+    agent_api::{FollowerStage, Phase, PromotionTarget, PromotionVerdict, Reached, Trouble, TroubleKind},
     cluster::standby::following::{Course, Standstill, decide_following},
     postgres::lsn::Lsn,
 };
@@ -57,9 +57,9 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     let found = advance(agent, &mut followed, &mut watch).await;
     let verdict = match (&target, &found) {
         (None, _) => None,
-        (Some(_), Err(error)) => Some(Verdict::Pending(describe_chain(error))),
+        (Some(_), Err(error)) => Some(PromotionVerdict::Pending(describe_chain(error))),
         // Discarded data is promoted only when nothing else is left.
-        (Some(_), Ok(found)) if found.fork.is_some() && watch.failed_copy.is_none() => Some(Verdict::Pending(
+        (Some(_), Ok(found)) if found.fork.is_some() && watch.failed_copy.is_none() => Some(PromotionVerdict::Pending(
             "the source has discarded the standby's newest data, so a new copy is made first".to_owned(),
         )),
         (Some(target), Ok(_)) => Some(judge(agent, &mut followed, &mut watch, target).await?),
@@ -67,7 +67,7 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
     if !matches!(target, Some(PromotionTarget::DemotionToken(_))) {
         agent.archive.feed.set_last_segment(None);
     }
-    let is_met = verdict == Some(Verdict::Met);
+    let is_met = verdict == Some(PromotionVerdict::Met);
     // The source has stopped, so nobody can write until the replay has reached its last record.
     let has_token = matches!(&target, Some(PromotionTarget::DemotionToken(token)) if followed.demotion_token.as_ref() == Some(token));
     if has_token {
@@ -78,7 +78,8 @@ pub async fn follow(agent: &Agent) -> Result<(), StepError> {
         agent.server.postgres.reload().await;
     }
     if !is_met
-        && (has_token || matches!((&target, &verdict), (Some(PromotionTarget::Shutdown(_)), Some(Verdict::Pending(_)))))
+        && (has_token
+            || matches!((&target, &verdict), (Some(PromotionTarget::Shutdown(_)), Some(PromotionVerdict::Pending(_)))))
     {
         hurry_replay(agent).await;
     }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use pgherd_core::{
-    agent_api::{DataSource, FollowerStage, Phase, PromotionTarget, SourceReport, Verdict},
+    agent_api::{DataSource, FollowerStage, Phase, PromotionTarget, PromotionVerdict, SourceReport},
     cluster::register::Register,
     postgres::content::Content,
     watchdog::Watchdog,
@@ -100,7 +100,9 @@ async fn require_met(
 ) -> Result<(), StepError> {
     // A source server may have started again since its hosts were asked.
     watch.hosts = None;
-    let (Verdict::Pending(why) | Verdict::Refused(why)) = judge(agent, followed, watch, target).await? else {
+    let (PromotionVerdict::Pending(why) | PromotionVerdict::Refused(why)) =
+        judge(agent, followed, watch, target).await?
+    else {
         return Ok(());
     };
     // Without renewals the operator chooses again.

@@ -18,7 +18,7 @@ use tokio::time::interval;
 
 use self::{
     clients::Clients,
-    stage::Stage,
+    stage::WorkloadSetup,
     workload::{Variant, Workload},
 };
 use crate::load::{ALL, ask, read_files};
@@ -48,7 +48,7 @@ fn fits(verdict: &str, expected: &str) -> bool {
 }
 
 /// Waits until the agent has seen the prepared tables and holders, which in real life are older than the load.
-async fn settle(stage: &Stage, expected: &str) {
+async fn settle(stage: &WorkloadSetup, expected: &str) {
     let (load, prepared_at) = (&stage.primary.agent.load, Boottime::now().plus_millis(500));
     let needs_holder = expected.starts_with("vacuumHeldBack");
     wait_until("the agent has looked at the tables and the holders", async || {
@@ -60,7 +60,7 @@ async fn settle(stage: &Stage, expected: &str) {
 }
 
 async fn start_clients(
-    stage: &mut Stage,
+    stage: &mut WorkloadSetup,
     workload: &Workload,
     neighbour: Option<&Workload>,
     variant: Variant,
@@ -82,7 +82,7 @@ async fn start_clients(
 }
 
 /// Collects each present until it and the history have the expected cause, or until that is overdue.
-async fn watch(stage: &Stage, clients: &Clients, expected: &str, began_ms: i64) -> Vec<Record> {
+async fn watch(stage: &WorkloadSetup, clients: &Clients, expected: &str, began_ms: i64) -> Vec<Record> {
     let (load, mut presents, mut ticks) = (&stage.primary.agent.load, Vec::new(), interval(Duration::from_millis(500)));
     wait_found("the agent has recorded too little", async || {
         ticks.tick().await;
@@ -105,7 +105,7 @@ async fn watch(stage: &Stage, clients: &Clients, expected: &str, began_ms: i64) 
 async fn run(name: &str, variant: Variant) -> Vec<String> {
     let Some(workload) = Workload::read(name, variant) else { return Vec::new() };
     let neighbour = Workload::read("neighbour", variant).filter(|_| variant == Variant::BesideNeighbour);
-    let (expected, mut stage) = (workload.find("expect").unwrap(), Stage::build(&workload).await);
+    let (expected, mut stage) = (workload.find("expect").unwrap(), WorkloadSetup::build(&workload).await);
     for part in neighbour.iter().chain([&workload]) {
         stage.prepare(part).await;
     }

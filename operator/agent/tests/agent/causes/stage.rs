@@ -32,7 +32,7 @@ const LOCAL_COMMITS: &str = "ALTER DATABASE app SET synchronous_commit = local";
 /// A pool counts as full when a client has waited so long. The pooler's minute would make each run too long.
 const FULL_SECONDS: u32 = 10;
 
-pub(super) struct Stage {
+pub(super) struct WorkloadSetup {
     pub(super) primary: Instance,
     replica: Option<Instance>,
     sessions: Vec<Client>,
@@ -58,7 +58,7 @@ fn reach(instance: &Instance, application: &str) -> Config {
     config
 }
 
-impl Stage {
+impl WorkloadSetup {
     /// The data is in memory where that is possible, because a disk that other tests keep busy would be a true cause.
     pub(super) async fn build(workload: &Workload) -> Self {
         let memory = Some(Path::new("/dev/shm")).filter(|path| {

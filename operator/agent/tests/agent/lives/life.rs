@@ -28,7 +28,7 @@ use super::{
     ledger::{Content, Ledger, connect},
     script::{BatchEnd, Change, Mutant, Step, draw, draw_batches, draw_break},
     site::Site,
-    stage::Stage,
+    stage::SharedSetup,
 };
 use crate::{
     restores::backup_options,
@@ -40,7 +40,7 @@ const MAX_CHAIN: u32 = 3;
 const SEGMENT_BYTES: u64 = 1 << 20;
 
 pub(super) struct Life<'a> {
-    stage: &'a Stage,
+    stage: &'a SharedSetup,
     seed: u64,
     mutant: Option<Mutant>,
     store: ObjectStore,
@@ -57,7 +57,7 @@ pub(super) struct Life<'a> {
 
 impl<'a> Life<'a> {
     /// Panics at the first promise that is broken.
-    pub(super) async fn live(stage: &'a Stage, seed: u64, mutant: Option<Mutant>) {
+    pub(super) async fn live(stage: &'a SharedSetup, seed: u64, mutant: Option<Mutant>) {
         let prefix = format!("{seed}-{}/", mutant.map_or(0, |mutant| mutant as u8 + 1));
         let first = StoreConfig { prefix: format!("{prefix}0"), ..stage.minio.config.clone() };
         let site = Site::start(stage, Some(first), Bootstrap::Initdb, "").await;

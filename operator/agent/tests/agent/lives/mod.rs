@@ -14,7 +14,7 @@ use std::{env, sync::Mutex, thread};
 use self::{
     life::Life,
     script::Mutant,
-    stage::{Stage, ran_on_stage},
+    stage::{SharedSetup, ran_on_stage},
 };
 
 /// A life waits most of the time.
@@ -32,7 +32,7 @@ const MUTANTS: [(Mutant, u64, &str); 5] = [
 /// Runs the lives, each on a runtime that takes its agents along when it fails. Gives the failures.
 fn run(lives: impl Iterator<Item = (u64, Option<Mutant>)> + Send) -> Vec<(u64, Option<Mutant>, String)> {
     let runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
-    let stage = runtime().block_on(Stage::build());
+    let stage = runtime().block_on(SharedSetup::build());
     let (lives, failures) = (Mutex::new(lives), Mutex::new(Vec::new()));
     let next = || lives.lock().unwrap().next();
     let work = || {

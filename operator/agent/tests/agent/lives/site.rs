@@ -19,7 +19,7 @@ use pgherd_core::{
 
 use super::{
     ledger::connect,
-    stage::{MUTANT_FILE, Stage},
+    stage::{MUTANT_FILE, SharedSetup},
 };
 use crate::{
     support::{
@@ -52,21 +52,26 @@ impl Drop for Site {
 
 impl Site {
     /// `mutation` is the content of [`MUTANT_FILE`].
-    pub(super) async fn start(stage: &Stage, store: Option<StoreConfig>, bootstrap: Bootstrap, mutation: &str) -> Self {
+    pub(super) async fn start(
+        stage: &SharedSetup,
+        store: Option<StoreConfig>,
+        bootstrap: Bootstrap,
+        mutation: &str,
+    ) -> Self {
         let site = Self::launch(stage, store, bootstrap, mutation);
         site.await_primary().await;
         site
     }
 
     /// Returns the message of a recovery that must not open.
-    pub(super) async fn fail_to_start(stage: &Stage, bootstrap: Bootstrap) -> String {
+    pub(super) async fn fail_to_start(stage: &SharedSetup, bootstrap: Bootstrap) -> String {
         let mut site = Self::launch(stage, None, bootstrap, "");
         let message = await_failure(&site.primary).await;
         site.stop().await;
         message
     }
 
-    fn launch(stage: &Stage, store: Option<StoreConfig>, bootstrap: Bootstrap, mutation: &str) -> Self {
+    fn launch(stage: &SharedSetup, store: Option<StoreConfig>, bootstrap: Bootstrap, mutation: &str) -> Self {
         let register = MemoryRegister::new(Register { quorum: VoterSet::default(), ..first_register() });
         let mut cluster = Cluster::within(stage.folder.path(), register, 2);
         let mut parameters =

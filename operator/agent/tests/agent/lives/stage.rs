@@ -63,7 +63,7 @@ pub(super) fn ran_on_stage() -> bool {
     true
 }
 
-pub(super) struct Stage {
+pub(super) struct SharedSetup {
     pub(super) minio: Server,
     pub(super) folder: TempDir,
     /// What archive_command and restore_command call.
@@ -71,7 +71,7 @@ pub(super) struct Stage {
     pub(super) has_summaries: bool,
 }
 
-impl Stage {
+impl SharedSetup {
     pub(super) async fn build() -> Self {
         let memory = nix::sys::statvfs::statvfs("/dev/shm");
         let has_room =

@@ -1,12 +1,12 @@
 //! The comparison finds real differences, and no others, while clients write.
 
 use pgherd_agent::features::migration::compare::{compare, compare_schemas};
-use pgherd_core::postgres::comparison::{ComparisonLine, Verdict};
+use pgherd_core::postgres::comparison::{ComparisonLine, TableVerdict};
 
 use super::*;
 
 /// The tables that have one of these results.
-pub(super) async fn list_tables(own: &Server, verdicts: &[Verdict]) -> Vec<String> {
+pub(super) async fn list_tables(own: &Server, verdicts: &[TableVerdict]) -> Vec<String> {
     let mut tables = Vec::new();
     let note = |line| {
         if let ComparisonLine::Table(table) = line {
@@ -71,10 +71,10 @@ async fn one_value_among_a_million_rows_and_doubled_rows_are_found_under_pgbench
         ALTER TABLE audit REPLICA IDENTITY FULL; ALTER TABLE pgbench_history REPLICA IDENTITY FULL";
     source.instance.psql("app", more).await;
     reach(&own, &source, MigrationGoal::Source, MigrationPhase::Following).await;
-    assert_eq!(list_tables(&own, &[Verdict::Equal]).await.len(), 5);
+    assert_eq!(list_tables(&own, &[TableVerdict::Equal]).await.len(), 5);
 
     let mut load = pgbench().args(["-n", "-c4", "-R200", "-T3600", "app"]).kill_on_drop(true).spawn().unwrap();
-    let alarms = [Verdict::Differs, Verdict::Unchecked];
+    let alarms = [TableVerdict::Differs, TableVerdict::Unchecked];
     for _ in 0..3 {
         assert_eq!(list_tables(&own, &alarms).await, [""; 0]);
     }
@@ -82,13 +82,13 @@ async fn one_value_among_a_million_rows_and_doubled_rows_are_found_under_pgbench
     own.instance
         .psql("app", "UPDATE pgbench_accounts SET abalance = 1 WHERE aid = 0; INSERT INTO audit TABLE audit")
         .await;
-    assert_eq!(list_tables(&own, &[Verdict::Differs]).await, ["public.audit", "public.pgbench_accounts"]);
+    assert_eq!(list_tables(&own, &[TableVerdict::Differs]).await, ["public.audit", "public.pgbench_accounts"]);
     assert!(load.try_wait().unwrap().is_none(), "pgbench has ended early");
     load.kill().await.unwrap();
     let mut request = request(&own, &source, MigrationGoal::Here);
     await_failure(&own, &request, "public.pgbench_accounts in the database app").await;
     request.options.left_out_rows = vec!["public.audit".into(), "public.pgbench_accounts".into()];
     repeat(&own, &request, |report| report.phase == MigrationPhase::Leading && report.message.is_none()).await;
-    assert_eq!(list_tables(&own, &[Verdict::Differs]).await, ["public.audit", "public.pgbench_accounts"]);
+    assert_eq!(list_tables(&own, &[TableVerdict::Differs]).await, ["public.audit", "public.pgbench_accounts"]);
     tokio::join!(source.instance.terminate(), own.instance.terminate());
 }

@@ -1,6 +1,6 @@
 //! The schemas that applications really have move in both directions, and stay equal.
 
-use pgherd_core::postgres::comparison::Verdict;
+use pgherd_core::postgres::comparison::TableVerdict;
 use pgherd_test_kit::realistic::{self, Contents};
 
 use super::*;
@@ -45,7 +45,10 @@ async fn move_twice(source: &Server, own: &Server, database: &str, write: &str) 
         leader.instance.psql(database, &format!("\\set n {number}\n{write}")).await;
         reach(own, source, goal, phase).await;
     }
-    assert_eq!(comparison::list_tables(own, &[Verdict::Differs, Verdict::Changing, Verdict::Unchecked]).await, [""; 0]);
+    assert_eq!(
+        comparison::list_tables(own, &[TableVerdict::Differs, TableVerdict::Changing, TableVerdict::Unchecked]).await,
+        [""; 0]
+    );
     let mut objects = comparison::list_objects(own).await;
     // The differences have named that database beforehand.
     objects.retain(|name| name != "postgres" || !named.contains("databases stay behind"));

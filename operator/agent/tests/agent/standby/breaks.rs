@@ -1,7 +1,7 @@
 //! The source's archive has a break, which no replay passes.
 
 use jiff::Timestamp;
-use pgherd_core::agent_api::{PromotionTarget, Verdict};
+use pgherd_core::agent_api::{PromotionTarget, PromotionVerdict};
 use pgherd_test_kit::broken_wal::Damage;
 
 use super::site::{Site, catch_up, count, follower, insert, wait_verdict};
@@ -23,7 +23,7 @@ async fn a_standby_before_a_break_is_promoted_only_with_the_time_that_it_has_rea
 
     standby.target(&[&instance], PromotionTarget::Reached(earlier));
     let offers_time = |why: &String| why.contains(&broken) && why.contains(&format!("promote.reached to {reached}"));
-    wait_verdict(&instance, |verdict| matches!(verdict, Verdict::Pending(why) if offers_time(why))).await;
+    wait_verdict(&instance, |verdict| matches!(verdict, PromotionVerdict::Pending(why) if offers_time(why))).await;
     standby.target(&[&instance], PromotionTarget::Reached(reached));
     standby.choose(&[&instance]).await;
     standby.record(&instance, &[&instance]).await;

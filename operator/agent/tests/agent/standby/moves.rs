@@ -3,7 +3,7 @@
 use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::wal::segment_name;
 use pgherd_core::{
-    agent_api::{InstanceStatus, PromotionTarget, Verdict},
+    agent_api::{InstanceStatus, PromotionTarget, PromotionVerdict},
     cluster::{demotion::register_demoting, register::Register},
     postgres::{demotion_token::DemotionToken, lsn::Lsn},
 };
@@ -100,16 +100,16 @@ async fn a_store_that_is_down_a_withheld_segment_and_a_stale_token_block_the_mov
     store.delete(&key).await.unwrap();
     north.target(&[], PromotionTarget::DemotionToken(token));
     let one = north.start(0);
-    wait_verdict(&one, |verdict| matches!(verdict, Verdict::Pending(why) if why.contains(&last))).await;
+    wait_verdict(&one, |verdict| matches!(verdict, PromotionVerdict::Pending(why) if why.contains(&last))).await;
     store.put_if_absent(&key, withheld).await.unwrap();
-    wait_verdict(&one, |verdict| *verdict == Verdict::Met).await;
+    wait_verdict(&one, |verdict| *verdict == PromotionVerdict::Met).await;
     assert_eq!(count(&one).await, 1);
 
     // The source serves again after all. The standby follows it, and no longer accepts that token.
     seal_all(&south.cluster, &[&primary], 2).await;
     claim(&south.cluster, &primary, &[], 2, 0).await;
     insert(&primary, 1).await;
-    wait_verdict(&one, |verdict| matches!(verdict, Verdict::Refused(why) if why.contains("stale"))).await;
+    wait_verdict(&one, |verdict| matches!(verdict, PromotionVerdict::Refused(why) if why.contains("stale"))).await;
     catch_up(&one, &primary).await;
     assert_eq!(count(&one).await, 2);
     one.terminate().await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use pgherd_agent::archive::store_access::own_location;
 use pgherd_backup::recovery_plan::look_at_source;
 use pgherd_core::{
-    agent_api::{InstanceConfig, InstanceStatus, PromotionTarget, TokenState, TroubleKind, Verdict},
+    agent_api::{InstanceConfig, InstanceStatus, PromotionTarget, PromotionVerdict, TokenState, TroubleKind},
     backup::record::StoreConfig,
     cluster::{
         register::{Register, Term},
@@ -32,9 +32,9 @@ async fn withdraw(site: &mut Site, instance: &Instance, token: &DemotionToken) -
 }
 
 async fn assert_refused(instance: &Instance, words: &str) {
-    wait_verdict(instance, |verdict| !matches!(verdict, Verdict::Pending(_))).await;
+    wait_verdict(instance, |verdict| !matches!(verdict, PromotionVerdict::Pending(_))).await;
     let (_, verdict) = follower(&instance.agent.board.status()).answer.unwrap();
-    assert!(matches!(&verdict, Verdict::Refused(why) if why.contains(words)), "{verdict:?}");
+    assert!(matches!(&verdict, PromotionVerdict::Refused(why) if why.contains(words)), "{verdict:?}");
 }
 
 fn find_trouble(status: &InstanceStatus) -> Option<TroubleKind> {
@@ -72,7 +72,7 @@ async fn a_token_that_its_source_takes_back_at_the_last_moment_promotes_nobody()
     request_demotion(&south, &primary).await;
     let token = wait_token(&south).await;
     north.target(&[&one], PromotionTarget::DemotionToken(token.clone()));
-    wait_verdict(&one, |verdict| *verdict == Verdict::Met).await;
+    wait_verdict(&one, |verdict| *verdict == PromotionVerdict::Met).await;
     let chosen = register_taken_over(&Register::default(), &one.agent.board.status(), Term(0), 0);
 
     assert_eq!(withdraw(&mut south, &primary, &token).await, TokenState::Withdrawn);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use pgherd_agent::{archive::store_access::own_location, postgres::process::StopMode};
 use pgherd_backup::wal::is_archived;
 use pgherd_core::{
-    agent_api::{FollowerStage, Phase, PromotionTarget, Reached, Verdict},
+    agent_api::{FollowerStage, Phase, PromotionTarget, PromotionVerdict, Reached},
     cluster::{register::Register, standby::choice::register_given_up},
 };
 
@@ -26,7 +26,11 @@ async fn a_promotion_needs_no_store_and_goes_on_after_its_agent_was_killed() {
     south.minio.stop();
 
     north.target(&[&one, &two], PromotionTarget::Reached(reached.time + Duration::from_secs(3_600)));
-    wait_verdict(&one, |verdict| matches!(verdict, Verdict::Pending(why) if why.contains("set promote.reached"))).await;
+    wait_verdict(
+        &one,
+        |verdict| matches!(verdict, PromotionVerdict::Pending(why) if why.contains("set promote.reached")),
+    )
+    .await;
 
     // The agent and its PostgreSQL are killed right after PostgreSQL has left recovery. Without this file the step waits there.
     north.target(&[&one, &two], PromotionTarget::Reached(reached.time));

@@ -9,8 +9,8 @@ use pgherd_agent::{
 };
 use pgherd_core::{
     agent_api::{
-        Bootstrap, FollowerStatus, InstanceStatus, Phase, PromotionTarget, Reached, RecoveryTarget, StandbyConfig,
-        Verdict, WalJudge,
+        Bootstrap, FollowerStatus, InstanceStatus, Phase, PromotionTarget, PromotionVerdict, Reached, RecoveryTarget,
+        StandbyConfig, WalJudge,
     },
     backup::record::{BackupLocation, ClusterLocation},
     cluster::{
@@ -84,7 +84,7 @@ impl Site {
     /// The operator's part of a promotion, up to the choice. Returns the index of the holder.
     pub(super) async fn choose(&self, instances: &[&Instance]) -> usize {
         for instance in instances {
-            wait_verdict(instance, |verdict| *verdict == Verdict::Met).await;
+            wait_verdict(instance, |verdict| *verdict == PromotionVerdict::Met).await;
         }
         let statuses: Vec<InstanceStatus> = instances.iter().map(|instance| instance.agent.board.status()).collect();
         let target = self.cluster.config.standby.clone().unwrap().promote.unwrap();
@@ -162,7 +162,7 @@ pub(super) async fn count(instance: &Instance) -> i64 {
 }
 
 /// Waits until the instance has judged its present promotion target in this way.
-pub(super) async fn wait_verdict(instance: &Instance, check: impl Fn(&Verdict) -> bool) {
+pub(super) async fn wait_verdict(instance: &Instance, check: impl Fn(&PromotionVerdict) -> bool) {
     let target = instance.agent.config().standby.clone().unwrap().promote.unwrap();
     let has_judged =
         |status: &InstanceStatus| follower(status).answer.is_some_and(|(asked, it)| asked == target && check(&it));

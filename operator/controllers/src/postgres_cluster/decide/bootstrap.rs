@@ -13,7 +13,7 @@ use pgherd_core::{
 use pgherd_crds::{Reason, names};
 
 use super::{
-    Action, ChangeKind, Plan, Stall,
+    Action, ChangeKind, Plan, StalledCondition,
     changes::{
         PlannedAction, PodRestart,
         restore::{ignored, list_used},
@@ -51,7 +51,7 @@ pub fn decide_bootstrap(cluster: &ValidatedCluster, observed: &Observed, plan: &
     match (with_data.is_empty(), known_system) {
         (true, None) => plan_first_holder(cluster, observed, register, plan),
         (true, Some(system)) => {
-            plan.stalled = Some(Stall::new(
+            plan.stalled = Some(StalledCondition::new(
                 Reason::DataLost,
                 format!(
                     "no instance holds the data of this cluster (system identifier {system}) any more, and pgherd does not begin with \
@@ -73,7 +73,7 @@ fn plan_first_holder(cluster: &ValidatedCluster, observed: &Observed, register: 
              spec.bootstrap.recovery.target.standby, or delete this PostgresCluster and its PersistentVolumeClaims",
             pod.name
         );
-        plan.stalled = Some(Stall::new(Reason::StandbyData, message));
+        plan.stalled = Some(StalledCondition::new(Reason::StandbyData, message));
         return;
     }
     let answering = observed
@@ -196,7 +196,7 @@ fn plan_rebuild(
                 "the register is lost, and the volumes hold data of different clusters (system identifiers {systems:?}): remove the foreign volumes"
             )
         };
-        plan.stalled = Some(Stall::new(Reason::RegisterLost, message));
+        plan.stalled = Some(StalledCondition::new(Reason::RegisterLost, message));
         return;
     };
     let term = members

@@ -5,7 +5,7 @@
 use pgherd_core::agent_api::TokenState;
 use pgherd_crds::{Reason, names::keys};
 
-use super::{Plan, PlanInput, Stall};
+use super::{Plan, PlanInput, StalledCondition};
 use crate::postgres_cluster::{
     observe::Observed,
     validate::{
@@ -77,7 +77,7 @@ pub(super) fn plan_staying_down(input: &PlanInput<'_>, plan: &mut Plan) -> bool 
                  this PostgresCluster, and apply it as a standby. Only if {standby} is gone, and you give up all its commits, annotate {}",
                 restart.name_annotation()
             );
-            plan.stalled = Some(Stall::new(Reason::TakenOver, message));
+            plan.stalled = Some(StalledCondition::new(Reason::TakenOver, message));
         }
         None if list_token_states(input.observed).next().is_none() => {
             plan.note = Some("the cluster on these volumes was demoted; waiting until an instance has asked the archive whether a standby was promoted".to_owned());
@@ -90,7 +90,7 @@ pub(super) fn plan_staying_down(input: &PlanInput<'_>, plan: &mut Plan) -> bool 
                  once the archive answers. If you are sure that no standby was promoted, annotate {}",
                 restart.name_annotation()
             );
-            plan.stalled = Some(Stall::new(Reason::TokenUnchecked, message));
+            plan.stalled = Some(StalledCondition::new(Reason::TokenUnchecked, message));
         }
         Some(_) | None => return false,
     }

@@ -14,7 +14,9 @@ use pgherd_core::{
 };
 use pgherd_crds::Reason;
 
-use super::{Action, ChangeKind, Memory, Plan, PlanInput, Stall, changes::PlannedAction, routing::decide_roles};
+use super::{
+    Action, ChangeKind, Memory, Plan, PlanInput, StalledCondition, changes::PlannedAction, routing::decide_roles,
+};
 use crate::postgres_cluster::{observe::Observed, validate::ValidatedCluster};
 
 /// Clients wait for the token, so it is looked for this often, in milliseconds.
@@ -69,11 +71,11 @@ pub fn find_token(cluster: &ValidatedCluster, observed: &Observed) -> Option<Str
 }
 
 /// Says why a demoted cluster that runs no instance has no token.
-pub(super) fn explain_missing_token(cluster: &ValidatedCluster, observed: &Observed) -> Option<Stall> {
+pub(super) fn explain_missing_token(cluster: &ValidatedCluster, observed: &Observed) -> Option<StalledCondition> {
     let has_token = find_token(cluster, observed).is_some();
     let message = "this cluster has no primary that could give a token. If its standby was promoted, delete it and apply it as a standby. \
         Otherwise remove spec.retired, set spec.instances, and demote it once it is Ready";
-    (cluster.demoted && !has_token).then(|| Stall::new(Reason::RetirementBlocked, message))
+    (cluster.demoted && !has_token).then(|| StalledCondition::new(Reason::RetirementBlocked, message))
 }
 
 /// True if the primary stops for the demotion, or has stopped: nothing else is decided then.
@@ -91,7 +93,7 @@ pub(super) fn plan_stopping(input: &PlanInput<'_>, memory: &Memory, plan: &mut P
         Some(DemotionStep::Unfinished(why)) => {
             let message =
                 format!("the primary has stopped, but gives no token yet: {why}. It keeps trying. {HOW_TO_CANCEL}");
-            plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
+            plan.stalled = Some(StalledCondition::new(Reason::RetirementBlocked, message));
         }
         _ => return false,
     }
@@ -110,7 +112,7 @@ pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &
         // Only the user ends a migration.
         if plan.changes.turn.running == Some(Change::Migration) && input.cluster.migration.is_some() {
             let message = format!("the demotion has not begun, because {why}. {HOW_TO_CANCEL}");
-            plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
+            plan.stalled = Some(StalledCondition::new(Reason::RetirementBlocked, message));
         }
         plan.note = Some(why);
         return;
@@ -119,7 +121,7 @@ pub(super) fn plan_beginning(input: &PlanInput<'_>, memory: &mut Memory, plan: &
         Some(DemotionStep::Blocked(why)) => {
             memory.archive_goal = None;
             let message = format!("the primary keeps serving, because it could give no token: {why}. {HOW_TO_CANCEL}");
-            plan.stalled = Some(Stall::new(Reason::RetirementBlocked, message));
+            plan.stalled = Some(StalledCondition::new(Reason::RetirementBlocked, message));
         }
         Some(DemotionStep::Prove(lsn)) => {
             if find_goal(input, memory).is_none() {

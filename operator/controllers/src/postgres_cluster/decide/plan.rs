@@ -33,7 +33,7 @@ pub struct Plan {
     /// What is done about a primary that reports a stall.
     pub stall_verdict: Option<StallVerdict>,
     /// What somebody has to put right, for the status.
-    pub stalled: Option<Stall>,
+    pub stalled: Option<StalledCondition>,
     /// Look again after this many milliseconds.
     pub requeue_after_ms: u64,
 }
@@ -120,13 +120,13 @@ impl Blocked {
 
 /// Something that does not pass by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stall {
+pub struct StalledCondition {
     pub reason: Reason,
     /// What is wrong, and what would help.
     pub message: String,
 }
 
-impl Stall {
+impl StalledCondition {
     pub(in crate::postgres_cluster) fn new(reason: Reason, message: impl Into<String>) -> Self {
         Self { reason, message: message.into() }
     }

@@ -11,7 +11,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{Reason, names};
 
-use super::{Action, ChangeKind, Plan, PlanInput, Stall, changes::restore::list_used};
+use super::{Action, ChangeKind, Plan, PlanInput, StalledCondition, changes::restore::list_used};
 
 /// Fills in the change, if there is one.
 pub fn decide_settle(input: &PlanInput<'_>, plan: &mut Plan) {
@@ -97,7 +97,7 @@ fn removed_pods(input: &PlanInput<'_>) -> Vec<String> {
     removed
 }
 
-fn foreign_system(view: &ClusterView<'_>) -> Option<Stall> {
+fn foreign_system(view: &ClusterView<'_>) -> Option<StalledCondition> {
     let ours = view.register.system_id.as_ref()?;
     let status = view.holder_pod()?.status?;
     let theirs = status.system_id.as_ref().filter(|id| *id != ours)?;
@@ -105,5 +105,5 @@ fn foreign_system(view: &ClusterView<'_>) -> Option<Stall> {
         "{} holds data of another cluster (system identifier {theirs}, expected {ours}); it gets no clients: give it its own volume back",
         status.pod
     );
-    Some(Stall::new(Reason::ForeignData, message))
+    Some(StalledCondition::new(Reason::ForeignData, message))
 }

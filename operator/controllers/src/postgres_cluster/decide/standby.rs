@@ -19,7 +19,7 @@ use pgherd_crds::{
 };
 
 use super::{
-    Action, ChangeKind, Memory, Plan, PlanInput, Stall,
+    Action, ChangeKind, Memory, Plan, PlanInput, StalledCondition,
     changes::{Answer, Request, restore::ignored},
     routing::{decide_roles, decide_unrouted},
 };
@@ -97,18 +97,18 @@ pub(super) fn plan_standby(input: &PlanInput<'_>, memory: &mut Memory, plan: &mu
                  Lease is deleted",
                 cluster.name, holder.pod
             );
-            plan.stalled = Some(Stall::new(Reason::LeaseLeftOver, message));
+            plan.stalled = Some(StalledCondition::new(Reason::LeaseLeftOver, message));
         }
     }
     true
 }
 
 /// No follower is promoted beside such a volume, because its data would then replace the newer data there.
-fn find_promoted_data(observed: &Observed) -> Option<Stall> {
+fn find_promoted_data(observed: &Observed) -> Option<StalledCondition> {
     observed.pods.iter().find_map(|pod| {
         let trouble =
             pod.status()?.follower.as_ref()?.trouble.as_ref().filter(|it| it.kind == TroubleKind::PromotedData)?;
-        Some(Stall::new(Reason::PromotedData, format!("{}: {}", pod.name, trouble.message)))
+        Some(StalledCondition::new(Reason::PromotedData, format!("{}: {}", pod.name, trouble.message)))
     })
 }
 
@@ -141,7 +141,7 @@ fn plan_choice(input: &PlanInput<'_>, target: &PromotionTarget, since_ms: Option
             return None;
         }
         Choice::Refused(why) => {
-            plan.stalled = Some(Stall::new(Reason::PromotionRefused, why));
+            plan.stalled = Some(StalledCondition::new(Reason::PromotionRefused, why));
             return None;
         }
     };

@@ -5,7 +5,7 @@ use pgherd_core::agent_api::{Defect, VolumeContent};
 use pgherd_crds::{Reason, v1alpha1::postgres_cluster::UpdateStrategy};
 
 use super::{
-    Action, Plan, PlanInput, Stall,
+    Action, Plan, PlanInput, StalledCondition,
     bootstrap::replace_unbound_claims,
     changes::{PlannedAction, PodRestart},
 };
@@ -43,13 +43,13 @@ pub(super) fn plan_wal_volumes(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     } else {
         let message =
             format!("{found}, but the spec has no walStorage. Nothing was changed: add spec.walStorage again");
-        plan.stalled = Some(Stall::new(Reason::WalVolumeMissing, message));
+        plan.stalled = Some(StalledCondition::new(Reason::WalVolumeMissing, message));
     }
     true
 }
 
 /// The stall for the first pod with a defect that `counts`.
-pub(super) fn find_unusable(observed: &Observed, counts: impl Fn(Defect) -> bool) -> Option<Stall> {
+pub(super) fn find_unusable(observed: &Observed, counts: impl Fn(Defect) -> bool) -> Option<StalledCondition> {
     let mut defects = observed.pods.iter().filter_map(|pod| Some((&pod.name, find_defect(pod)?)));
     let (pod, defect) = defects.find(|(_, defect)| counts(*defect))?;
     let remedy = match defect {
@@ -61,7 +61,7 @@ pub(super) fn find_unusable(observed: &Observed, counts: impl Fn(Defect) -> bool
         "the data of {pod} can't start, because {defect}. pgherd leaves it as it is. {remedy}. To give this data up instead, delete \
          the PersistentVolumeClaims of {pod} and then the pod"
     );
-    Some(Stall::new(Reason::DataUnusable, message))
+    Some(StalledCondition::new(Reason::DataUnusable, message))
 }
 
 /// Replaces a pod that lacks a volume of the spec, or that can't run with an outdated template. It keeps every claim that has a volume.

@@ -3,7 +3,7 @@
 use kube::ResourceExt;
 use pgherd_core::{
     agent_api::{UpgradeAnswer, UpgradeLosses, UpgradeQuestion},
-    cluster::register::UpgradeMark,
+    cluster::register::UpgradeEntry,
 };
 use pgherd_crds::PostgresCluster;
 use serde_json::{from_value, json};
@@ -35,7 +35,7 @@ fn with_kept_replica() -> Observed {
     let mut seen = settled(at(1), "1", 1);
     let (former_system_id, kept) = (Some("6".to_owned()), Some(voter(2)));
     seen.register.as_mut().unwrap().view.register.upgrade =
-        Some(UpgradeMark { version: 17, term: None, former_system_id, kept, goes_back: false });
+        Some(UpgradeEntry { version: 17, term: None, former_system_id, kept, goes_back: false });
     seen
 }
 
@@ -105,8 +105,8 @@ fn a_consent_of_another_occasion_rolls_nothing_back() {
 #[test]
 fn a_rollback_that_has_begun_is_completed_without_the_consent() {
     let mut seen = with_kept_replica();
-    let mark = seen.register.as_mut().unwrap().view.register.upgrade.as_mut().unwrap();
-    (mark.version, mark.goes_back) = (16, true);
+    let entry = seen.register.as_mut().unwrap().view.register.upgrade.as_mut().unwrap();
+    (entry.version, entry.goes_back) = (16, true);
     let cluster = fit(&upgraded(16), &seen);
     assert_eq!((cluster.refused_rollback, cluster.upgrade.map(|pending| pending.version)), (None, Some(16)));
 }

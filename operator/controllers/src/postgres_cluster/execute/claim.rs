@@ -5,7 +5,7 @@ use std::{net::IpAddr, time::Duration};
 use pgherd_core::{
     agent_api::Phase,
     cluster::{
-        mark::Mark,
+        mark::WalMark,
         promotions::{came_to_nothing, register_promoted},
         proofs::register_proven,
         register::{CandidateVerdict, FailoverKind, FailoverNote, Holder, LeaseView, MemberId, Promotion, Register},
@@ -46,7 +46,7 @@ pub(super) struct Winner {
     pub(super) promotion: Promotion,
     pub(super) candidates: Vec<CandidateVerdict>,
     pub(super) possible_loss_bytes: Option<u64>,
-    pub(super) mark: Mark,
+    pub(super) mark: WalMark,
     /// The request, if it did not win by an election.
     pub(super) forced: Option<Request>,
 }
@@ -235,7 +235,11 @@ mod tests {
                 promotion: Promotion { term: sealed.seal_term, parent_term: sealed.term, parent_timeline: timeline },
                 candidates: Vec::new(),
                 possible_loss_bytes: Some(0),
-                mark: Mark { term: sealed.seal_term, flushed: Some(WalPoint { timeline, lsn }), ..Mark::default() },
+                mark: WalMark {
+                    term: sealed.seal_term,
+                    flushed: Some(WalPoint { timeline, lsn }),
+                    ..WalMark::default()
+                },
                 forced: None,
             };
             claimed_register(&sealed, &winner, None, at(1))
@@ -256,7 +260,7 @@ mod tests {
                 promotion: promotion(2),
                 candidates: Vec::new(),
                 possible_loss_bytes: Some(0),
-                mark: Mark::default(),
+                mark: WalMark::default(),
                 forced: None,
             };
             claimed_register(register, &winner, None, at(1)).failover.unwrap().again

@@ -14,7 +14,7 @@ use crate::{
         build::stateful_set::claims::wanted_volumes,
         decide::changes::PodRestart,
         guard::{Guard, KeepError},
-        observe::{ObservedPod, volumes::Claim},
+        observe::{ObservedPod, volumes::VolumeClaim},
     },
     telemetry::error_chain,
 };
@@ -22,7 +22,7 @@ use crate::{
 impl Execution<'_> {
     /// Whether the pod may end now, and these claims go with it; an Event says why not.
     pub(super) async fn may_restart(&mut self, restart: &PodRestart) -> bool {
-        let allowed = match restart.claims.iter().any(Claim::has_volume) {
+        let allowed = match restart.claims.iter().any(VolumeClaim::has_volume) {
             true => self.guard().validate_replacement(&restart.pod).await,
             false => self.guard().validate_end(&restart.pod).await,
         };
@@ -46,7 +46,7 @@ impl Execution<'_> {
                 .get::<PersistentVolumeClaim>(&self.cluster.namespace, &kind.name_claim(&pod.name))
                 .await
                 .map_err(Box::new)?;
-            claims.extend(claim.as_ref().map(Claim::of));
+            claims.extend(claim.as_ref().map(VolumeClaim::of));
         }
         self.guard().validate_removal(&pod.name, wal).await?;
         self.delete_pod(&pod.name).await?;
@@ -63,8 +63,8 @@ impl Execution<'_> {
         }
     }
 
-    async fn delete_claims(&self, pod: &str, claims: &[Claim]) -> Result<(), KeepError> {
-        for claim @ Claim { name, uid, unbound_at } in claims {
+    async fn delete_claims(&self, pod: &str, claims: &[VolumeClaim]) -> Result<(), KeepError> {
+        for claim @ VolumeClaim { name, uid, unbound_at } in claims {
             if claim.has_volume() {
                 // The instance was asked about its WAL before its pod was deleted, and can't answer any more.
                 self.guard().validate_removal(pod, UnarchivedWal::Ignored).await?;

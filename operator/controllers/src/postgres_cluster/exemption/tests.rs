@@ -201,7 +201,8 @@ fn a_promoted_standby_counts_as_existing_also_if_an_earlier_release_has_made_it(
 
 #[test]
 fn the_target_of_a_migration_is_as_open_as_its_source() {
-    let closed = Exemption { stage: Stage::Serving, ingress: Ingress::LeftToPolicies, flawed_poolers: [].into() };
+    let closed =
+        Exemption { stage: ExemptionStage::Serving, ingress: Ingress::LeftToPolicies, flawed_poolers: [].into() };
     let open = Exemption { ingress: Ingress::Open, flawed_poolers: [PoolerTarget::Primary].into(), ..closed.clone() };
     for (source, ports, mode) in [(open, OPEN.to_vec(), "transaction"), (closed, Vec::new(), "session")] {
         let mut life = Life::new(POOLED);

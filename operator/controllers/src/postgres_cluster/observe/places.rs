@@ -13,12 +13,12 @@ pub struct Places {
     /// The operator is not allowed to read nodes.
     pub is_denied: bool,
     /// By the node's name. Nothing is known about a node that is missing here.
-    pub nodes: BTreeMap<String, Place>,
+    pub nodes: BTreeMap<String, NodePlacement>,
 }
 
 /// One node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct NodePlacement {
     pub zone: Option<String>,
     /// It has all labels of `spec.primary.preferredNodeSelector`.
     pub is_preferred: bool,
@@ -31,14 +31,14 @@ impl Places {
             let label = |key: &str| node.metadata.labels.as_ref()?.get(key);
             let wanted = cluster.preference.as_ref().map(|preference| &preference.labels);
             let is_preferred = wanted.is_some_and(|all| all.iter().all(|(key, value)| label(key) == Some(value)));
-            Some((name.clone(), Place { zone: label(ZONE_LABEL).cloned(), is_preferred }))
+            Some((name.clone(), NodePlacement { zone: label(ZONE_LABEL).cloned(), is_preferred }))
         };
         Self { is_denied: nodes.is_denied(), nodes: pods.iter().filter_map(|pod| place(pod.node.as_ref()?)).collect() }
     }
 
     /// The node of this pod, if it has one that is known.
     #[must_use]
-    pub fn of(&self, pod: &ObservedPod) -> Option<&Place> {
+    pub fn of(&self, pod: &ObservedPod) -> Option<&NodePlacement> {
         self.nodes.get(pod.node.as_ref()?)
     }
 }

@@ -16,7 +16,7 @@ use pgherd_crds::{
 
 use super::{
     parse_ip,
-    volumes::{Claim, DeletedClaim, VolumeChange},
+    volumes::{DeletedClaim, VolumeChange, VolumeClaim},
 };
 use crate::{
     kubernetes::agent_client::AgentAddress,
@@ -179,7 +179,7 @@ impl ObservedPod {
     /// It is to be built anew on other volumes.
     #[must_use]
     pub fn loses_volume(&self) -> bool {
-        self.volume_change.as_ref().is_some_and(|change| change.replaced.iter().any(Claim::has_volume))
+        self.volume_change.as_ref().is_some_and(|change| change.replaced.iter().any(VolumeClaim::has_volume))
     }
 
     /// It waits for a node.

@@ -15,7 +15,7 @@ use pgherd_core::{
 
 use super::{
     Observed, ObservedClaim, ObservedPod,
-    volumes::{Claim, DeletedClaim, VolumeChange},
+    volumes::{DeletedClaim, VolumeChange, VolumeClaim},
 };
 use crate::{clock::Now, kubernetes::register::stored_for_test};
 
@@ -265,7 +265,7 @@ pub(crate) fn sealed(ordinal: u32, lsn: u64) -> SealReport {
 /// Somebody has deleted the pod's data claim.
 pub(crate) fn delete_claim(pod: &mut ObservedPod) {
     let name = format!("data-{}", pod.name);
-    let replaced = vec![Claim { name: name.clone(), uid: "c".into(), unbound_at: None }];
+    let replaced = vec![VolumeClaim { name: name.clone(), uid: "c".into(), unbound_at: None }];
     let deleted = vec![DeletedClaim { name, volume: format!("pv-{}", pod.ordinal) }];
     pod.volume_change = Some(VolumeChange { replaced, deleted, ..VolumeChange::default() });
 }

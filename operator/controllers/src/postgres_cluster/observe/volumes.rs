@@ -16,7 +16,7 @@ use crate::{
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VolumeChange {
     /// Claims that go: those of another storage class or that are being deleted, and all others if one of these has a volume.
-    pub replaced: Vec<Claim>,
+    pub replaced: Vec<VolumeClaim>,
     /// It has a volume less than it should, or one more.
     pub other_mounts: bool,
     /// One of its claims has no volume, which may be why it finds no node.
@@ -44,14 +44,14 @@ impl DeletedClaim {
 
 /// A volume claim as it was seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Claim {
+pub struct VolumeClaim {
     pub name: String,
     pub uid: String,
     /// The resourceVersion at which it had no volume.
     pub unbound_at: Option<String>,
 }
 
-impl Claim {
+impl VolumeClaim {
     #[must_use]
     pub fn of(claim: &PersistentVolumeClaim) -> Self {
         let unbound_at = claim.resource_version().filter(|_| !is_bound(claim));
@@ -101,9 +101,9 @@ pub fn find_volume_change<'a>(
         // A deletion can't be taken back with the spec.
         classes.is_some_and(|(wanted, has)| wanted != has) || claim.metadata.deletion_timestamp.is_some()
     };
-    let mut replaced: Vec<Claim> = own.iter().copied().filter(has_to_go).map(Claim::of).collect();
-    if replaced.iter().any(Claim::has_volume) {
-        replaced = own.iter().copied().map(Claim::of).collect();
+    let mut replaced: Vec<VolumeClaim> = own.iter().copied().filter(has_to_go).map(VolumeClaim::of).collect();
+    if replaced.iter().any(VolumeClaim::has_volume) {
+        replaced = own.iter().copied().map(VolumeClaim::of).collect();
     }
     // The data goes before its WAL.
     replaced.sort_by(|a, b| a.name.cmp(&b.name));

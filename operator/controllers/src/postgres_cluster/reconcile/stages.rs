@@ -46,7 +46,7 @@ const SOONEST: Duration = Duration::from_millis(50);
 /// A reconcile waits less than this for the primary to stop. One that lasts longer is promoting the successor.
 const HANDED_OVER: Duration = Duration::from_secs(4);
 
-pub(super) struct Outcome {
+pub(super) struct ReconcileOutcome {
     pub(super) status: PostgresClusterStatus,
     /// A failed step shows in the status before it ends the reconcile.
     pub(super) executed: Result<(), ExecuteError>,
@@ -72,7 +72,7 @@ impl ClusterReconcile<'_> {
         &self,
         mut watched: Option<StoredRegister>,
         memory: &mut ClusterMemory,
-    ) -> Result<Outcome, ReconcileError> {
+    ) -> Result<ReconcileOutcome, ReconcileError> {
         loop {
             let is_read = watched.is_none();
             let mut observed = observe(self.context, self.cluster, self.identity, watched.take())
@@ -81,7 +81,7 @@ impl ClusterReconcile<'_> {
             memory.poolers.fill_in(self.cluster, &mut observed.poolers);
             if let Some(message) = await_discarded_cluster(self.context, self.cluster, &observed) {
                 let status = build_waiting_status(self.object, Reason::VolumesGoing, &message, self.now);
-                return Ok(Outcome { status, executed: Ok(()), again_after: RECONCILE_INTERVAL, idle: None });
+                return Ok(ReconcileOutcome { status, executed: Ok(()), again_after: RECONCILE_INTERVAL, idle: None });
             }
             take_over_register(self.context, self.cluster, &mut observed, &mut memory.deletion)
                 .await
@@ -100,7 +100,7 @@ impl ClusterReconcile<'_> {
         mut plan: Plan,
         mut observed: Observed,
         memory: &mut ClusterMemory,
-    ) -> Result<Outcome, ReconcileError> {
+    ) -> Result<ReconcileOutcome, ReconcileError> {
         let Self { context, cluster, .. } = *self;
         if !self.limits.permit(&plan.action) {
             plan.action = Action::Nothing;
@@ -156,7 +156,7 @@ impl ClusterReconcile<'_> {
         let sample = (cluster.instances > 0).then(|| build_sample(input, &status));
         context.metrics.clusters.set(&cluster.uid, sample);
         let idle = Idle::of(&input, &status).filter(|_| again_after == RECONCILE_INTERVAL);
-        Ok(Outcome { status, executed: executed.map(|_| ()), again_after, idle })
+        Ok(ReconcileOutcome { status, executed: executed.map(|_| ()), again_after, idle })
     }
 
     /// A failover can hold the reconcile for many seconds. The status shows it meanwhile, and the failover does not wait for that write.

@@ -19,11 +19,11 @@ use crate::{
         problem::ApplyProblem,
         tls::{
             Certificates, SERVER, SecretData, ServerCertificate, TlsError, WantedCertificates,
-            choice::{Choice, Verdict, choose_certificate},
+            choice::{CertificateVerdict, Choice, choose_certificate},
             expiry::{InUse, UsedCertificate, list_own},
             given::{check_client_ca, needed_hosts},
             plan_certificates, read_identity,
-            replacement::{Stage, advance, take_request},
+            replacement::{ReplacementStage, advance, take_request},
             server_hosts, sign_by_other,
         },
         validate::ValidatedCluster,
@@ -74,7 +74,7 @@ impl Secrets<'_> {
         }
         let (mut planned, mut found) = self.plan(asked.as_ref(), tls_data.as_ref(), now).await?;
         let is_written = ca_data.as_ref() == Some(&planned.ca) && tls_data.as_ref() == Some(&planned.tls);
-        let wait = match Stage::of(&planned.ca).filter(|_| is_written) {
+        let wait = match ReplacementStage::of(&planned.ca).filter(|_| is_written) {
             Some(_) if found.has_stale_client_ca => {
                 Some(Wait::For("a usable Secret in spec.tls.clientCaSecretRef".to_owned()))
             }
@@ -83,7 +83,7 @@ impl Secrets<'_> {
         };
         if wait.is_none() {
             advance(&mut planned.ca);
-            tracing::info!(stage = ?Stage::of(&planned.ca), "the replacement of the CA advances");
+            tracing::info!(stage = ?ReplacementStage::of(&planned.ca), "the replacement of the CA advances");
             (planned, found) = self.plan(Some(&planned.ca), Some(&planned.tls), now).await?;
         }
         self.put(ca, ca_data.as_ref() == Some(&planned.ca), build_ca_secret(cluster, &planned.ca)).await?;
@@ -149,13 +149,13 @@ impl Secrets<'_> {
             )
         };
         match verdict {
-            Verdict::Presented => found.presents_given = true,
-            Verdict::Expired => found.report.has_fallback = true,
-            Verdict::BadRenewal(why) => {
+            CertificateVerdict::Presented => found.presents_given = true,
+            CertificateVerdict::Expired => found.report.has_fallback = true,
+            CertificateVerdict::BadRenewal(why) => {
                 found.report.unused_renewals.push(explain(why, "keep the certificate that they have"));
                 return Ok(server);
             }
-            Verdict::Unusable(why) => {
+            CertificateVerdict::Unusable(why) => {
                 found.unusable.push(explain(why, "present pgherd's own certificate"));
                 return Ok(server);
             }

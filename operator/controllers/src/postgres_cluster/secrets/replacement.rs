@@ -23,7 +23,7 @@ use crate::{
         build::pooler::pooler_app,
         tls::{
             Certificates, POOLER, REPLICATION, SecretData, read_identity,
-            replacement::{Stage, is_confirmed, read_name},
+            replacement::{ReplacementStage, is_confirmed, read_name},
         },
     },
     telemetry::error_chain,
@@ -46,12 +46,12 @@ impl Wait {
 /// The status, and the reason for a replacement that is under way. None if the CA was never replaced.
 pub(super) fn describe(ca: &SecretData, wait: Wait) -> Option<(CaReplacementStatus, Option<Reason>)> {
     let name = read_name(ca)?.to_owned();
-    let phase = match Stage::of(ca) {
+    let phase = match ReplacementStage::of(ca) {
         None => return Some((CaReplacementStatus { name, phase: CaPhase::Completed, message: None }, None)),
         Some(_) if wait == Wait::Confirmation => CaPhase::AwaitingConfirmation,
-        Some(Stage::Publishing) => CaPhase::Publishing,
-        Some(Stage::Reissuing) => CaPhase::Reissuing,
-        Some(Stage::Withdrawing) => CaPhase::Withdrawing,
+        Some(ReplacementStage::Publishing) => CaPhase::Publishing,
+        Some(ReplacementStage::Reissuing) => CaPhase::Reissuing,
+        Some(ReplacementStage::Withdrawing) => CaPhase::Withdrawing,
     };
     let (reason, what) = match wait {
         Wait::For(what) => (Reason::CaReplacing, what),
@@ -67,7 +67,7 @@ pub(super) fn describe(ca: &SecretData, wait: Wait) -> Option<(CaReplacementStat
 
 impl Secrets<'_> {
     /// `live` is what the Secrets hold. None if the next stage can begin.
-    pub(super) async fn find_wait(&self, stage: Stage, live: &Certificates) -> Option<Wait> {
+    pub(super) async fn find_wait(&self, stage: ReplacementStage, live: &Certificates) -> Option<Wait> {
         let Self { context, cluster } = *self;
         // The operator itself must have reached the stage too.
         let Some((_, client)) =
@@ -77,13 +77,14 @@ impl Secrets<'_> {
         };
         let pods = context.stores.pods.of_cluster(&cluster.namespace, &cluster.name);
         let of_pods = join_all(pods.iter().map(|pod| self.ask_pod(&client, pod, &live.tls))).await;
-        let of_roles = (stage == Stage::Publishing).then(|| self.find_waiting_role(&read_identity(&live.ca).ca_pem));
+        let of_roles =
+            (stage == ReplacementStage::Publishing).then(|| self.find_waiting_role(&read_identity(&live.ca).ca_pem));
         of_pods.into_iter().chain(of_roles).flatten().min().or_else(|| match stage {
-            Stage::Publishing if !is_confirmed(&live.ca, cluster.requests.replace_ca.as_deref()) => {
+            ReplacementStage::Publishing if !is_confirmed(&live.ca, cluster.requests.replace_ca.as_deref()) => {
                 Some(Wait::Confirmation)
             }
-            Stage::Publishing | Stage::Reissuing => self.find_other_user().map(Wait::For),
-            Stage::Withdrawing => None,
+            ReplacementStage::Publishing | ReplacementStage::Reissuing => self.find_other_user().map(Wait::For),
+            ReplacementStage::Withdrawing => None,
         })
     }
 

@@ -68,7 +68,7 @@ fn is_asked_for(input: &StatusInput<'_>) -> bool {
 /// After a restore in place, the holder reports that restore as its source.
 fn may_have_resumed(input: &StatusInput<'_>) -> bool {
     let has_restored = |register: &Register| {
-        register.earlier_restore.is_some() || register.restore.as_ref().is_some_and(|mark| mark.checked.is_some())
+        register.earlier_restore.is_some() || register.restore.as_ref().is_some_and(|entry| entry.checked.is_some())
     };
     input.cluster.resume.is_some() && !input.own_register().is_some_and(has_restored)
 }

@@ -13,7 +13,7 @@ const REPLACE_BEFORE: SignedDuration = SignedDuration::from_mins(5);
 
 /// What becomes of the user's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum CertificateVerdict {
     /// The instances present it.
     Presented,
     /// It has expired, or is about to, and pgherd's own certificate stands in.
@@ -26,7 +26,7 @@ pub enum Verdict {
 
 pub struct Choice {
     pub server: ServerCertificate,
-    pub verdict: Verdict,
+    pub verdict: CertificateVerdict,
     /// Of the user's certificate with its chain. None if it can't be used at any time.
     pub validity: Option<Validity>,
 }
@@ -49,12 +49,12 @@ pub fn choose_certificate(
         None => given.and_then(|given| check_given(given, needed_hosts, now)),
     };
     let (server, verdict) = match checked {
-        Ok(given) => (ServerCertificate::Given(given), Verdict::Presented),
+        Ok(given) => (ServerCertificate::Given(given), CertificateVerdict::Presented),
         Err(why) if tls.is_some_and(|tls| serves_given(tls, needed_hosts, soon)) => {
-            (ServerCertificate::Kept, Verdict::BadRenewal(why))
+            (ServerCertificate::Kept, CertificateVerdict::BadRenewal(why))
         }
-        Err(_) if end.is_some() => (ServerCertificate::Made(own_hosts), Verdict::Expired),
-        Err(why) => (ServerCertificate::Made(own_hosts), Verdict::Unusable(why)),
+        Err(_) if end.is_some() => (ServerCertificate::Made(own_hosts), CertificateVerdict::Expired),
+        Err(why) => (ServerCertificate::Made(own_hosts), CertificateVerdict::Unusable(why)),
     };
     Choice { server, verdict, validity }
 }

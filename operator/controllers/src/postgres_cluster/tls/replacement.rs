@@ -17,7 +17,7 @@ const NEXT_KEY: &str = "next-ca.key";
 const FORMER_CRT: &str = "former-ca.crt";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stage {
+pub enum ReplacementStage {
     /// Both CAs are trusted, and the old one signs.
     Publishing,
     /// Both CAs are trusted, and the new one signs.
@@ -26,7 +26,7 @@ pub enum Stage {
     Withdrawing,
 }
 
-impl Stage {
+impl ReplacementStage {
     /// None unless a replacement is under way.
     #[must_use]
     pub fn of(ca: &SecretData) -> Option<Self> {
@@ -46,10 +46,10 @@ pub fn read_name(ca: &SecretData) -> Option<&str> {
 
 /// The cluster's own CAs in PEM. The one that signs comes first.
 pub(super) fn join_trusted(ca: &SecretData) -> Vec<u8> {
-    let other = match Stage::of(ca) {
-        Some(Stage::Publishing) => ca.get(NEXT_CRT),
-        Some(Stage::Reissuing) => ca.get(FORMER_CRT),
-        Some(Stage::Withdrawing) | None => None,
+    let other = match ReplacementStage::of(ca) {
+        Some(ReplacementStage::Publishing) => ca.get(NEXT_CRT),
+        Some(ReplacementStage::Reissuing) => ca.get(FORMER_CRT),
+        Some(ReplacementStage::Withdrawing) | None => None,
     };
     ca.get(CA_CRT).into_iter().chain(other).flatten().copied().collect()
 }
@@ -60,7 +60,7 @@ pub fn take_request(ca: &mut SecretData, request: &str, cluster: &str, now: Time
     if request.is_empty() || request.ends_with(CA_CONFIRMED) || read_name(ca) == Some(request) {
         return Ok(());
     }
-    match Stage::of(ca) {
+    match ReplacementStage::of(ca) {
         None => {
             // PostgreSQL shows only the beginning of an issuer's name, so the time comes first.
             let mut next = make_ca(&format!("pgherd CA {} of {cluster}", now.strftime("%Y%m%d-%H%M%S")), now)?;
@@ -68,8 +68,8 @@ pub fn take_request(ca: &mut SecretData, request: &str, cluster: &str, now: Time
             move_key(&mut next, CA_KEY, NEXT_KEY);
             ca.extend(next);
         }
-        Some(Stage::Publishing) => {}
-        Some(Stage::Reissuing | Stage::Withdrawing) => return Ok(()),
+        Some(ReplacementStage::Publishing) => {}
+        Some(ReplacementStage::Reissuing | ReplacementStage::Withdrawing) => return Ok(()),
     }
     ca.insert(NAME.to_owned(), request.into());
     Ok(())
@@ -83,14 +83,16 @@ pub fn is_confirmed(ca: &SecretData, request: Option<&str>) -> bool {
 
 /// Goes on to the next stage. Every pod must have reached this one.
 pub fn advance(ca: &mut SecretData) {
-    match Stage::of(ca) {
-        Some(Stage::Publishing) => {
+    match ReplacementStage::of(ca) {
+        Some(ReplacementStage::Publishing) => {
             for (from, to) in [(CA_CRT, FORMER_CRT), (NEXT_CRT, CA_CRT), (NEXT_KEY, CA_KEY)] {
                 move_key(ca, from, to);
             }
         }
-        Some(Stage::Reissuing) => ca.extend(ca.get(FORMER_CRT).map(|former| (WITHDRAWN_CA.to_owned(), former.clone()))),
-        Some(Stage::Withdrawing) => move_key(ca, FORMER_CRT, WITHDRAWN_CA),
+        Some(ReplacementStage::Reissuing) => {
+            ca.extend(ca.get(FORMER_CRT).map(|former| (WITHDRAWN_CA.to_owned(), former.clone())))
+        }
+        Some(ReplacementStage::Withdrawing) => move_key(ca, FORMER_CRT, WITHDRAWN_CA),
         None => {}
     }
 }
@@ -135,12 +137,17 @@ mod tests {
         let mut now = plan(None);
         for (name, second) in [("one", 1), ("two", 2)] {
             let first = now.clone();
-            for stage in [Some(Stage::Publishing), Some(Stage::Reissuing), Some(Stage::Withdrawing), None] {
+            for stage in [
+                Some(ReplacementStage::Publishing),
+                Some(ReplacementStage::Reissuing),
+                Some(ReplacementStage::Withdrawing),
+                None,
+            ] {
                 let before = now.clone();
                 advance(&mut now.ca);
                 take_request(&mut now.ca, name, "db/shop", at(second)).unwrap();
                 now = plan(Some(&now));
-                assert_eq!(Stage::of(&now.ca), stage);
+                assert_eq!(ReplacementStage::of(&now.ca), stage);
                 assert_eq!([trusts(&before, &now), trusts(&now, &before)], [[true; 2]; 2], "{stage:?}");
                 assert!(plan(Some(&now)) == now, "{stage:?} does not come to rest");
             }
@@ -153,7 +160,7 @@ mod tests {
     fn the_confirmation_of_another_replacement_neither_begins_nor_confirms_one() {
         let mut ca = plan(None).ca;
         take_request(&mut ca, "old/confirmed", "db/shop", at(1)).unwrap();
-        assert_eq!(Stage::of(&ca), None);
+        assert_eq!(ReplacementStage::of(&ca), None);
         take_request(&mut ca, "new", "db/shop", at(1)).unwrap();
         assert_eq!(
             ["old/confirmed", "new", "new/confirmed"].map(|it| is_confirmed(&ca, Some(it))),

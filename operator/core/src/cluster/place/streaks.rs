@@ -29,7 +29,7 @@ struct Streak {
 }
 
 /// What a reconcile says about a streak.
-enum Outcome {
+enum StreakChange {
     GoesOn(Streak),
     /// It has ended, and the replica is not to blame.
     Ended,
@@ -43,10 +43,10 @@ impl Streaks {
         for &pod in pods {
             let known = before.remove(pod);
             let has_lasted = known.as_ref().is_some_and(|it| now_ms.saturating_sub(it.since_ms) >= SHORTEST_STREAK_MS);
-            let next = match known.map_or(Outcome::Ended, |streak| judge(view, pod, streak, now_ms)) {
-                Outcome::GoesOn(streak) => Some(streak),
+            let next = match known.map_or(StreakChange::Ended, |streak| judge(view, pod, streak, now_ms)) {
+                StreakChange::GoesOn(streak) => Some(streak),
                 outcome => {
-                    failed.extend((matches!(outcome, Outcome::Failed) && has_lasted).then_some(pod));
+                    failed.extend((matches!(outcome, StreakChange::Failed) && has_lasted).then_some(pod));
                     begin(view, pod, now_ms)
                 }
             };
@@ -74,27 +74,27 @@ fn begin(view: &ClusterView<'_>, pod: &str, now_ms: u64) -> Option<Streak> {
     })
 }
 
-fn judge(view: &ClusterView<'_>, pod: &str, streak: Streak, now_ms: u64) -> Outcome {
+fn judge(view: &ClusterView<'_>, pod: &str, streak: Streak, now_ms: u64) -> StreakChange {
     let is_watched = now_ms.saturating_sub(streak.looked_at_ms) <= LONGEST_GAP_MS;
     let is_same_term = view.register.term == streak.term && !view.register.state().is_moving();
     let Some(seen) = view.pods.get(pod).filter(|seen| seen.uid == streak.pod_uid && is_watched && is_same_term) else {
-        return Outcome::Ended;
+        return StreakChange::Ended;
     };
     let has_primary = view.admitting_primary().is_some();
     let (Some(replica), Some(_)) = (seen.status, view.holder_pod().and_then(|holder| holder.status)) else {
         let since_ms = streak.silent_since_ms.unwrap_or(now_ms);
         return match now_ms.saturating_sub(since_ms) < TOLERATED_SILENCE_MS {
-            true => Outcome::GoesOn(Streak { looked_at_ms: now_ms, silent_since_ms: Some(since_ms), ..streak }),
-            false if has_primary => Outcome::Failed,
-            false => Outcome::Ended,
+            true => StreakChange::GoesOn(Streak { looked_at_ms: now_ms, silent_since_ms: Some(since_ms), ..streak }),
+            false if has_primary => StreakChange::Failed,
+            false => StreakChange::Ended,
         };
     };
     if replica.boot_nonce != streak.boot_nonce || (has_primary && !view.streams(replica)) {
-        Outcome::Failed
+        StreakChange::Failed
     } else if has_primary && is_well(replica) {
-        Outcome::GoesOn(Streak { looked_at_ms: now_ms, silent_since_ms: None, ..streak })
+        StreakChange::GoesOn(Streak { looked_at_ms: now_ms, silent_since_ms: None, ..streak })
     } else {
-        Outcome::Ended
+        StreakChange::Ended
     }
 }
 

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use crate::{
-    agent_api::{FollowerStage, InstanceStatus, PromotionTarget, Verdict},
+    agent_api::{FollowerStage, InstanceStatus, PromotionTarget, PromotionVerdict},
     cluster::{
         register::{Register, Term},
         transitions::register_bootstrapped,
@@ -43,20 +43,20 @@ pub fn choose_follower<'a>(target: &PromotionTarget, instances: &[Option<&'a Ins
         Reverse(status.follower.as_ref().map(|it| (it.stage, it.reached.map(|at| (at.timeline, at.lsn)))))
     });
     if let Some(why) = judged.iter().find_map(|(_, verdict)| match verdict {
-        Verdict::Refused(why) => Some(why),
+        PromotionVerdict::Refused(why) => Some(why),
         _ => None,
     }) {
         return Choice::Refused(why.clone());
     }
     let is_done = |status: &'a InstanceStatus| {
         let is_empty = status.follower.as_ref().is_some_and(|follower| follower.stage == FollowerStage::Empty);
-        is_empty || verdict(status) == Some(&Verdict::Met)
+        is_empty || verdict(status) == Some(&PromotionVerdict::Met)
     };
-    match (judged.iter().find(|(_, verdict)| **verdict == Verdict::Met), judged.first()) {
+    match (judged.iter().find(|(_, verdict)| **verdict == PromotionVerdict::Met), judged.first()) {
         (Some((status, _)), _) => {
             Choice::Best { status, is_unanimous: instances.iter().all(|it| it.is_some_and(is_done)) }
         }
-        (None, Some((_, Verdict::Pending(why)))) => Choice::Pending(why.clone()),
+        (None, Some((_, PromotionVerdict::Pending(why)))) => Choice::Pending(why.clone()),
         (None, _) => Choice::Pending("waiting until an instance with data has checked promote".to_owned()),
     }
 }
@@ -85,7 +85,7 @@ mod tests {
 
     const TARGET: PromotionTarget = PromotionTarget::Reached(Timestamp::UNIX_EPOCH);
 
-    fn follower(pod: &str, timeline: u32, lsn: &str, verdict: Verdict) -> InstanceStatus {
+    fn follower(pod: &str, timeline: u32, lsn: &str, verdict: PromotionVerdict) -> InstanceStatus {
         let reached = json!({"timeline": timeline, "lsn": lsn, "time": Timestamp::UNIX_EPOCH});
         let follower = json!({"stage": "Following", "reached": reached, "answer": (TARGET, verdict)});
         let status = json!({"pod": pod, "podUid": "u", "bootNonce": "n", "phase": "Replica", "postgresUp": true,
@@ -95,8 +95,9 @@ mod tests {
 
     #[test]
     fn the_furthest_follower_on_the_newest_timeline_is_chosen() {
-        let (abandoned, behind) = (follower("a", 1, "0/900", Verdict::Met), follower("b", 2, "0/500", Verdict::Met));
-        let best = follower("c", 2, "0/600", Verdict::Met);
+        let (abandoned, behind) =
+            (follower("a", 1, "0/900", PromotionVerdict::Met), follower("b", 2, "0/500", PromotionVerdict::Met));
+        let best = follower("c", 2, "0/600", PromotionVerdict::Met);
         let choice = choose_follower(&TARGET, &[Some(&abandoned), Some(&behind), Some(&best)]);
         assert_eq!(choice, Choice::Best { status: &best, is_unanimous: true });
         let choice = choose_follower(&TARGET, &[Some(&behind), None]);
@@ -105,21 +106,23 @@ mod tests {
 
     #[test]
     fn an_answer_to_another_promotion_target_promotes_nobody() {
-        let (later, met) = (PromotionTarget::Reached(Timestamp::MAX), follower("a", 1, "0/900", Verdict::Met));
+        let (later, met) = (PromotionTarget::Reached(Timestamp::MAX), follower("a", 1, "0/900", PromotionVerdict::Met));
         assert!(matches!(choose_follower(&later, &[Some(&met)]), Choice::Pending(_)));
     }
 
     #[test]
     fn one_refusal_outweighs_followers_that_have_not_seen_its_cause() {
-        let (met, refused) =
-            (follower("a", 1, "0/9", Verdict::Met), follower("b", 1, "0/5", Verdict::Refused("stale".into())));
+        let (met, refused) = (
+            follower("a", 1, "0/9", PromotionVerdict::Met),
+            follower("b", 1, "0/5", PromotionVerdict::Refused("stale".into())),
+        );
         assert_eq!(choose_follower(&TARGET, &[Some(&met), Some(&refused)]), Choice::Refused("stale".into()));
     }
 
     #[test]
     fn the_first_term_forgets_what_an_earlier_cluster_has_left() {
         let left = Register { system_id: Some("7".into()), ..Register::default() };
-        let first = register_taken_over(&left, &follower("a", 1, "0/9", Verdict::Met), Term(4), 1);
+        let first = register_taken_over(&left, &follower("a", 1, "0/9", PromotionVerdict::Met), Term(4), 1);
         assert_eq!((first.term, first.system_id.as_ref(), first.quorum.acks), (Term(5), None, 1));
         let again = register_given_up(&first);
         assert_eq!((again.term, again.holder), (Term(5), None));

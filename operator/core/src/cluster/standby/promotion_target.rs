@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use super::following::ArchiveOutline;
 use crate::{
-    agent_api::{Reached, Verdict},
+    agent_api::{PromotionVerdict, Reached},
     postgres::demotion_token::DemotionToken,
 };
 
@@ -14,11 +14,11 @@ const TAKE_PRESENT: &str =
 
 /// Judges `promote.reached`.
 #[must_use]
-pub fn judge_time(wanted: Timestamp, reached: &Reached) -> Verdict {
+pub fn judge_time(wanted: Timestamp, reached: &Reached) -> PromotionVerdict {
     if reached.time >= wanted {
-        return Verdict::Met;
+        return PromotionVerdict::Met;
     }
-    Verdict::Pending(format!(
+    PromotionVerdict::Pending(format!(
         "the standby has reached {}, but promote.reached is {wanted}. If no later commit will arrive, set promote.reached to the time \
          that it has reached. To stay a standby, remove promote",
         reached.time
@@ -28,11 +28,11 @@ pub fn judge_time(wanted: Timestamp, reached: &Reached) -> Verdict {
 /// Judges `promote.reached` for a follower that stands at a break in the WAL. The archive has later commits, so an earlier time does not
 /// show that the user knows of their loss. The status has the reached time in whole seconds.
 #[must_use]
-pub fn judge_time_at_break(wanted: Timestamp, reached: &Reached, broken: &str) -> Verdict {
+pub fn judge_time_at_break(wanted: Timestamp, reached: &Reached, broken: &str) -> PromotionVerdict {
     if wanted <= reached.time && wanted.as_second() == reached.time.as_second() {
-        return Verdict::Met;
+        return PromotionVerdict::Met;
     }
-    Verdict::Pending(format!(
+    PromotionVerdict::Pending(format!(
         "{broken}. To accept the loss of all later commits, set promote.reached to {}. To stay a standby, remove promote",
         reached.time
     ))
@@ -40,9 +40,14 @@ pub fn judge_time_at_break(wanted: Timestamp, reached: &Reached, broken: &str) -
 
 /// Judges whether a token may be replayed: it must be the end of all that the follower and the archive know.
 #[must_use]
-pub fn judge_token(token: &DemotionToken, system_id: &str, reached: &Reached, archive: &ArchiveOutline) -> Verdict {
+pub fn judge_token(
+    token: &DemotionToken,
+    system_id: &str,
+    reached: &Reached,
+    archive: &ArchiveOutline,
+) -> PromotionVerdict {
     if token.system_id() != system_id {
-        return Verdict::Refused(format!(
+        return PromotionVerdict::Refused(format!(
             "the token is of another database (system identifier {}, but the standby has {system_id}). {TAKE_PRESENT}",
             token.system_id()
         ));
@@ -52,19 +57,19 @@ pub fn judge_token(token: &DemotionToken, system_id: &str, reached: &Reached, ar
         || reached.lsn > token.end()
         || (archive.history.timeline == timeline && archive.end() > archive.segment_of(begin))
     {
-        return Verdict::Refused(format!(
+        return PromotionVerdict::Refused(format!(
             "the token is stale: it ends at {begin} on timeline {}, and the source has written more since. {TAKE_PRESENT}",
             timeline.0
         ));
     }
     if archive.history.timeline < timeline {
-        return Verdict::Pending(format!(
+        return PromotionVerdict::Pending(format!(
             "the archive does not have the token's timeline {} yet. If bootstrap.recovery.from names a mirror, wait for its next run, \
              or name the source's first object store",
             timeline.0
         ));
     }
-    Verdict::Met
+    PromotionVerdict::Met
 }
 
 /// Whether the follower has replayed the token, and with it everything that the source has written.
@@ -88,8 +93,10 @@ mod tests {
     #[test]
     fn a_time_is_met_by_a_commit_of_that_time_or_later() {
         let judge = |time: &str| judge_time(time.parse().unwrap(), &reached(1, 0));
-        assert_eq!(judge("2026-12-26T14:03:10.5Z"), Verdict::Met);
-        assert!(matches!(judge("2026-12-26T14:03:10.500001Z"), Verdict::Pending(why) if why.contains("14:03:10.5Z")));
+        assert_eq!(judge("2026-12-26T14:03:10.5Z"), PromotionVerdict::Met);
+        assert!(
+            matches!(judge("2026-12-26T14:03:10.500001Z"), PromotionVerdict::Pending(why) if why.contains("14:03:10.5Z"))
+        );
     }
 
     #[test]
@@ -97,21 +104,21 @@ mod tests {
         let (token, behind) = (token(1, 10 * BYTES), reached(1, 8 * BYTES));
         let judge = |reached: &Reached, archive: &ArchiveOutline| judge_token(&token, "7", reached, archive);
         let (whole, second) = (archive(first(), &[(2, 10)], 2), first().fork(token.end(), TimelineId(2)));
-        assert_eq!(judge(&behind, &whole), Verdict::Met);
-        assert_eq!(judge(&reached(1, token.end().0), &whole), Verdict::Met);
+        assert_eq!(judge(&behind, &whole), PromotionVerdict::Met);
+        assert_eq!(judge(&reached(1, token.end().0), &whole), PromotionVerdict::Met);
         for (what, verdict) in [
             ("its segment is archived", judge(&behind, &archive(first(), &[(2, 11)], 2))),
             ("a later timeline has begun", judge(&behind, &archive(second, &[(2, 10)], 2))),
             ("the follower is past it", judge(&reached(1, 11 * BYTES), &whole)),
             ("it is of another database", judge_token(&token, "8", &behind, &whole)),
         ] {
-            assert!(matches!(verdict, Verdict::Refused(why) if why.contains("remove promote")), "{what}");
+            assert!(matches!(verdict, PromotionVerdict::Refused(why) if why.contains("remove promote")), "{what}");
         }
     }
 
     #[test]
     fn a_token_of_a_timeline_that_the_archive_lacks_is_waited_for() {
         let verdict = judge_token(&token(2, 10 * BYTES), "7", &reached(1, 8 * BYTES), &archive(first(), &[(2, 8)], 2));
-        assert!(matches!(verdict, Verdict::Pending(why) if why.contains("mirror")));
+        assert!(matches!(verdict, PromotionVerdict::Pending(why) if why.contains("mirror")));
     }
 }

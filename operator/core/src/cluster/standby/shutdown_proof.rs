@@ -4,7 +4,7 @@
 //! replicas may have been promoted. So the source's control data must name that record, and none of its hosts may have gone on.
 
 use crate::{
-    agent_api::{Reached, Verdict},
+    agent_api::{PromotionVerdict, Reached},
     postgres::{lsn::Lsn, shutdown::Shutdown, timeline::TimelineId},
 };
 
@@ -26,50 +26,50 @@ pub enum HostState {
 /// Judges the follower's own WAL. `end` is the end of the named checkpoint, if that is a shutdown checkpoint and the last valid record
 /// in the follower's `pg_wal`.
 #[must_use]
-pub fn judge_wal(stop: &Shutdown, system_id: &str, reached: &Reached, end: Option<Lsn>) -> Verdict {
+pub fn judge_wal(stop: &Shutdown, system_id: &str, reached: &Reached, end: Option<Lsn>) -> PromotionVerdict {
     let Shutdown { timeline, checkpoint, .. } = *stop;
     let positions = format!(
         "the control data ends at {checkpoint} on timeline {}, and the standby is at {} on timeline {}",
         timeline.0, reached.lsn, reached.timeline.0
     );
     if stop.system_id != system_id {
-        Verdict::Refused(format!(
+        PromotionVerdict::Refused(format!(
             "the control data is of another database (system identifier {}, but the standby has {system_id}). {REPEAT}",
             stop.system_id
         ))
     } else if (reached.timeline, reached.lsn) <= (timeline, checkpoint) {
-        Verdict::Pending(match end {
+        PromotionVerdict::Pending(match end {
             Some(_) => "the standby replays the last WAL of the source".to_owned(),
             None => format!(
                 "WAL is missing: {positions}. Start the source, wait until the standby has caught up, and try again"
             ),
         })
     } else if (reached.timeline, Some(reached.lsn)) == (timeline, end) {
-        Verdict::Met
+        PromotionVerdict::Met
     } else {
-        Verdict::Refused(format!("the source has written more WAL since that stop: {positions}. {REPEAT}"))
+        PromotionVerdict::Refused(format!("the source has written more WAL since that stop: {positions}. {REPEAT}"))
     }
 }
 
 /// Judges the answers of all hosts, each with its address.
 #[must_use]
-pub fn judge_hosts(reached: &Reached, hosts: &[(String, HostState)]) -> Verdict {
+pub fn judge_hosts(reached: &Reached, hosts: &[(String, HostState)]) -> PromotionVerdict {
     let objections = hosts.iter().filter_map(|(host, state)| match state {
         HostState::Primary => {
-            Some(Verdict::Refused(format!("{host} runs as a primary, so it can have later commits. {REPEAT}")))
+            Some(PromotionVerdict::Refused(format!("{host} runs as a primary, so it can have later commits. {REPEAT}")))
         }
         HostState::Replica(timeline, lsn) if *timeline > reached.timeline || *lsn > reached.lsn => {
-            Some(Verdict::Refused(format!(
+            Some(PromotionVerdict::Refused(format!(
                 "the replica {host} has later WAL, up to {lsn} on timeline {}. {REPEAT}",
                 timeline.0
             )))
         }
-        HostState::Unknown(error) => Some(Verdict::Pending(format!(
+        HostState::Unknown(error) => Some(PromotionVerdict::Pending(format!(
             "{host} runs, and may be a primary. Stop it, or let the standby log in: {error}"
         ))),
         HostState::Silent | HostState::Replica(..) => None,
     });
-    objections.max_by_key(|verdict| matches!(verdict, Verdict::Refused(_))).unwrap_or(Verdict::Met)
+    objections.max_by_key(|verdict| matches!(verdict, PromotionVerdict::Refused(_))).unwrap_or(PromotionVerdict::Met)
 }
 
 #[cfg(test)]
@@ -86,26 +86,26 @@ mod tests {
     fn the_follower_must_stand_at_the_end_of_that_very_checkpoint() {
         let (stop, end) =
             (Shutdown { system_id: "7".to_owned(), timeline: TimelineId(2), checkpoint: Lsn(40) }, Some(Lsn(160)));
-        assert_eq!(judge_wal(&stop, "7", &at(2, 160), end), Verdict::Met);
+        assert_eq!(judge_wal(&stop, "7", &at(2, 160), end), PromotionVerdict::Met);
         for (reached, end) in [(at(2, 40), end), (at(2, 0), None), (at(1, 160), None)] {
-            assert!(matches!(judge_wal(&stop, "7", &reached, end), Verdict::Pending(_)), "{reached:?}");
+            assert!(matches!(judge_wal(&stop, "7", &reached, end), PromotionVerdict::Pending(_)), "{reached:?}");
         }
         for (system_id, reached, end) in
             [("8", at(2, 160), end), ("7", at(3, 160), end), ("7", at(2, 160), None), ("7", at(2, 200), end)]
         {
-            assert!(matches!(judge_wal(&stop, system_id, &reached, end), Verdict::Refused(_)), "{reached:?}");
+            assert!(matches!(judge_wal(&stop, system_id, &reached, end), PromotionVerdict::Refused(_)), "{reached:?}");
         }
     }
 
     #[test]
     fn a_host_that_runs_must_show_that_it_has_not_gone_on() {
         let judge = |state| judge_hosts(&at(2, 160), &[("a".to_owned(), HostState::Silent), ("b".to_owned(), state)]);
-        assert_eq!(judge(HostState::Replica(TimelineId(2), Lsn(160))), Verdict::Met);
-        assert!(matches!(judge(HostState::Unknown(String::new())), Verdict::Pending(_)));
+        assert_eq!(judge(HostState::Replica(TimelineId(2), Lsn(160))), PromotionVerdict::Met);
+        assert!(matches!(judge(HostState::Unknown(String::new())), PromotionVerdict::Pending(_)));
         for state in
             [HostState::Primary, HostState::Replica(TimelineId(2), Lsn(168)), HostState::Replica(TimelineId(3), Lsn(8))]
         {
-            assert!(matches!(judge(state), Verdict::Refused(_)));
+            assert!(matches!(judge(state), PromotionVerdict::Refused(_)));
         }
     }
 }

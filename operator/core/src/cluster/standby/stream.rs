@@ -78,10 +78,10 @@ pub fn has_room(unreplayed: u64, free: u64, segment_bytes: u64) -> bool {
 
 /// Where the source's WAL ended at some moments, as far as the follower has not received that much.
 #[derive(Debug, Default)]
-pub struct Marks(VecDeque<(Timestamp, Lsn)>);
+pub struct SourcePositions(VecDeque<(Timestamp, Lsn)>);
 
-impl Marks {
-    /// A follower that stays behind forgets the oldest marks.
+impl SourcePositions {
+    /// A follower that stays behind forgets the oldest positions.
     const MOST: usize = 1_000;
 
     /// Notes that the source's WAL ended at `end` at this time or later.
@@ -92,7 +92,7 @@ impl Marks {
         self.0.push_back((time, end));
     }
 
-    /// The latest time up to which `received` has all WAL, if it has passed another mark.
+    /// The latest time up to which `received` has all WAL, if it has passed another position.
     pub fn pass(&mut self, received: Lsn) -> Option<Timestamp> {
         let passed = self.0.partition_point(|(_, end)| *end <= received);
         self.0.drain(..passed).next_back().map(|(time, _)| time)
@@ -128,10 +128,13 @@ mod tests {
 
     #[test]
     fn a_follower_is_level_up_to_the_last_mark_that_it_has_received() {
-        let (mut marks, at) = (Marks::default(), |second| Timestamp::from_second(second).unwrap());
+        let (mut positions, at) = (SourcePositions::default(), |second| Timestamp::from_second(second).unwrap());
         for (second, end) in [(1, 10), (2, 20), (3, 20), (4, 30)] {
-            marks.note(at(second), Lsn(end));
+            positions.note(at(second), Lsn(end));
         }
-        assert_eq!([9, 25, 25, 30].map(|received| marks.pass(Lsn(received))), [None, Some(at(3)), None, Some(at(4))]);
+        assert_eq!(
+            [9, 25, 25, 30].map(|received| positions.pass(Lsn(received))),
+            [None, Some(at(3)), None, Some(at(4))]
+        );
     }
 }

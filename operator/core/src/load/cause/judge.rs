@@ -30,7 +30,7 @@ const MANY_ROWS_PER_MS: u64 = 1_500;
 
 /// A possible cause, with the load that it explains, and the part of that in long statements.
 #[derive(Clone, Copy)]
-struct Claim<'a> {
+struct CandidateCause<'a> {
     cause: Cause<'a>,
     ms: u64,
     long_ms: u64,
@@ -123,7 +123,7 @@ impl<'a> Court<'a> {
         own.map(|it| it.load.total()).sum::<u64>() * 100 < self.record.ms() * ONE_CLIENT
     }
 
-    fn upholds(&self, claim: &Claim<'_>) -> bool {
+    fn upholds(&self, claim: &CandidateCause<'_>) -> bool {
         let is_plain = match claim.cause {
             Cause::Scans(_, _, index) => index.is_some(),
             Cause::TemporaryFiles(_) | Cause::Contention(..) | Cause::Waits(..) => false,
@@ -155,8 +155,8 @@ impl<'a> Court<'a> {
     }
 
     /// Statements with the same cause make one claim.
-    fn explain_statements(&mut self) -> Vec<Claim<'a>> {
-        let (mut claims, summary) = (Vec::<Claim<'a>>::new(), self.summary);
+    fn explain_statements(&mut self) -> Vec<CandidateCause<'a>> {
+        let (mut claims, summary) = (Vec::<CandidateCause<'a>>::new(), self.summary);
         for share in summary.statements.iter().filter(|share| !is_own(share) && work_of(share) > 0) {
             let (work_ms, followers_ms) = (work_of(share), self.measure_followers(share.blocking_ms));
             let long_ms = share.long_ms.saturating_mul(work_ms) / share.load.total();
@@ -169,20 +169,24 @@ impl<'a> Court<'a> {
             let (ms, long_ms) = (work_ms + followers_ms, long_ms + followers_ms);
             match claims.iter_mut().find(|known| known.cause.is_like(&cause)) {
                 Some(known) => (known.ms, known.long_ms) = (known.ms + ms, known.long_ms + long_ms),
-                None => claims.push(Claim { cause, ms, long_ms }),
+                None => claims.push(CandidateCause { cause, ms, long_ms }),
             }
         }
         claims
     }
 
     /// Every commit waits for something, so a kind of wait counts only if the statements are long.
-    fn claim_kind(&self, kind: WaitKind, cause: Cause<'a>) -> Option<Claim<'a>> {
+    fn claim_kind(&self, kind: WaitKind, cause: Cause<'a>) -> Option<CandidateCause<'a>> {
         let (own_ms, long_ms) = (self.summary.load.of(kind), self.summary.long_load.of(kind));
         // A holder that is idle in its transaction counts as waiting for its client, but that is no slow reader.
         let followers_ms = if kind == Client { 0 } else { self.measure_followers(self.summary.lock_roots.of(kind)) };
         let is_long =
             if self.record.has_evidence() { long_ms * 2 >= own_ms } else { self.reaches(own_ms, SEVERAL_CLIENTS) };
-        (own_ms > 0 && is_long).then_some(Claim { cause, ms: own_ms + followers_ms, long_ms: long_ms + followers_ms })
+        (own_ms > 0 && is_long).then_some(CandidateCause {
+            cause,
+            ms: own_ms + followers_ms,
+            long_ms: long_ms + followers_ms,
+        })
     }
 
     fn find_most(&self, kind: WaitKind) -> Option<&'a Share> {
@@ -193,11 +197,11 @@ impl<'a> Court<'a> {
             .max_by_key(|it| it.load.of(kind))
     }
 
-    fn claim_replica(&self) -> Option<Claim<'a>> {
+    fn claim_replica(&self) -> Option<CandidateCause<'a>> {
         self.claim_kind(Replica, Cause::SlowReplica(self.summary))
     }
 
-    fn claim_waits(&self, kind: WaitKind) -> Option<Claim<'a>> {
+    fn claim_waits(&self, kind: WaitKind) -> Option<CandidateCause<'a>> {
         self.claim_kind(kind, Cause::Waits(kind, self.find_most(kind)?))
     }
 
@@ -213,23 +217,27 @@ impl<'a> Court<'a> {
     }
 
     /// It leaves out the waits that have another root, or may still turn out to have one.
-    fn claim_contention(&self) -> Option<Claim<'a>> {
+    fn claim_contention(&self) -> Option<CandidateCause<'a>> {
         let roots = &self.summary.lock_roots;
         let others_ms = roots.of(Replica) + roots.of(Disk) + self.explained_roots_ms + self.measure_unexamined_roots();
         let others_ms = (others_ms + self.summary.unmoved_lock_ms).min(roots.total());
         let ms = self.summary.load.of(Lock) - self.measure_followers(others_ms);
         let cause = Cause::Contention(self.find_most(Lock)?, self.summary);
-        Some(Claim { cause, ms, long_ms: self.summary.long_load.of(Lock).min(ms) })
+        Some(CandidateCause { cause, ms, long_ms: self.summary.long_load.of(Lock).min(ms) })
     }
 
-    fn claim_connections(&self) -> Option<Claim<'a>> {
+    fn claim_connections(&self) -> Option<CandidateCause<'a>> {
         let counters = self.summary.counters?;
         let rate = counters.connections * 1_000 / self.record.ms();
         // The first statement of a session is slow too, because it must fill the session's caches.
         let is_mostly_first = counters.transactions <= counters.connections * 4;
         let short_ms = self.total_ms.saturating_sub(counters.connecting_ms + self.long_ms);
         let ms = counters.connecting_ms + if is_mostly_first { short_ms.min(counters.connecting_ms) } else { 0 };
-        (rate >= STORM_CONNECTIONS_PER_SECOND).then_some(Claim { cause: Cause::ConnectionStorm(rate), ms, long_ms: ms })
+        (rate >= STORM_CONNECTIONS_PER_SECOND).then_some(CandidateCause {
+            cause: Cause::ConnectionStorm(rate),
+            ms,
+            long_ms: ms,
+        })
     }
 
     /// Such clients spend most of their time between two statements, where they are no load.

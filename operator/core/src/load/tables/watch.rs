@@ -67,9 +67,9 @@ impl TableWatch {
         for now in counters {
             let known = last.as_ref().and_then(|last| last.tables.get(&now.id));
             let is_near = |(dead, _): &(u64, i64)| (dead / 2..=dead * 2).contains(&now.dead_rows);
-            let mark = known.map(|(_, mark)| *mark).filter(is_near).unwrap_or((now.dead_rows, now_ms));
-            look.tables.insert(now.id, (*now, mark));
-            let figures = subtract(now, known.map_or(now, |(before, _)| before), ms.unwrap_or(1), mark.1);
+            let snapshot = known.map(|(_, snapshot)| *snapshot).filter(is_near).unwrap_or((now.dead_rows, now_ms));
+            look.tables.insert(now.id, (*now, snapshot));
+            let figures = subtract(now, known.map_or(now, |(before, _)| before), ms.unwrap_or(1), snapshot.1);
             if figures.work() > 0 || figures.has_many_dead_rows() || figures.stale_rows > 0 {
                 parts.push(ChosenTable { root: now.root, id: now.id, figures });
             }

@@ -55,7 +55,7 @@ pub enum Belonging {
 
 /// What PostgreSQL has that says whose a role is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Marks {
+pub struct TenantMarks {
     /// The role's name.
     pub role: String,
     /// Its comment.
@@ -64,7 +64,7 @@ pub struct Marks {
     pub groups: Vec<String>,
 }
 
-impl Marks {
+impl TenantMarks {
     /// The group of the role's tenant, or None if the role belongs to `home`, which is the cluster's namespace.
     #[must_use]
     pub fn find_group(&self, home: &str) -> Option<String> {
@@ -142,7 +142,7 @@ mod tests {
             (None, None, Some("wiki"), Belonging::Foreign),
         ] {
             let groups = group.into_iter().map(name_group).collect();
-            let marks = Marks { role: "wiki".into(), comment: comment.map(String::from), groups };
+            let marks = TenantMarks { role: "wiki".into(), comment: comment.map(String::from), groups };
             let request = RolesRequest { tenant: tenant.map(String::from), ..RolesRequest::default() };
             assert_eq!(marks.judge(&request, "home"), expected, "{marks:?} {tenant:?}");
         }
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn the_spec_takes_a_role_only_from_a_namespace_that_is_no_tenant() {
-        let marks = Marks { groups: vec![name_group("wiki")], ..Marks::default() };
+        let marks = TenantMarks { groups: vec![name_group("wiki")], ..TenantMarks::default() };
         let judge = |tenant: &str| {
             marks.judge(&RolesRequest { admitted: Some(vec![tenant.into()]), ..RolesRequest::default() }, "home")
         };

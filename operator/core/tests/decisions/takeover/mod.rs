@@ -9,7 +9,7 @@ mod steps;
 use stateright::{Checker, Model, Property};
 
 use self::{
-    state::{Stage, State},
+    state::{State, TakeoverStage},
     steps::{Action, Rule},
 };
 
@@ -55,7 +55,7 @@ impl Model for Takeover {
             Property::sometimes("a newcomer serves after a second takeover and a crash", |_, state: &State| {
                 state.has_crashed
                     && state.serving_owner().is_some()
-                    && state.newcomers.iter().all(|it| it.stage == Stage::Serving)
+                    && state.newcomers.iter().all(|it| it.stage == TakeoverStage::Serving)
             }),
             Property::sometimes("a newcomer is refused", |_, state: &State| {
                 state.newcomers.iter().any(|it| it.is_refused)

@@ -29,7 +29,7 @@ pub(crate) struct ArchiveScan {
 
 /// The next step of a newcomer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) enum Stage {
+pub(crate) enum TakeoverStage {
     #[default]
     Preflight,
     AwaitSilence,
@@ -42,7 +42,7 @@ pub(crate) enum Stage {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Newcomer {
-    pub(crate) stage: Stage,
+    pub(crate) stage: TakeoverStage,
     pub(crate) is_refused: bool,
     /// The owner's origin that it has read, and after its takeover its own.
     pub(crate) origin: Origin,
@@ -98,7 +98,7 @@ impl State {
     }
 
     pub(crate) fn serving_owner(&self) -> Option<&Newcomer> {
-        self.newcomers.get(self.owner).filter(|it| it.stage == Stage::Serving && it.origin == self.origin)
+        self.newcomers.get(self.owner).filter(|it| it.stage == TakeoverStage::Serving && it.origin == self.origin)
     }
 
     pub(crate) fn has_backup_for(&self, commits: Commits) -> bool {

@@ -4,7 +4,7 @@ use pgherd_core::{backup::strays::find_strays, postgres::timeline::TimelineId};
 
 use super::{
     Takeover,
-    state::{ArchiveScan, IN_BACKUP, IN_SEGMENT, Newcomer, OLD, Stage, State, Timeline, Write},
+    state::{ArchiveScan, IN_BACKUP, IN_SEGMENT, Newcomer, OLD, State, TakeoverStage, Timeline, Write},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,10 +56,10 @@ impl Takeover {
         match action {
             Action::Advance(index) => self.advance(&mut state, index)?,
             Action::AdvanceDuringPause(index)
-                if state.newcomers[index].stage == Stage::AwaitSilence && state.owner != index =>
+                if state.newcomers[index].stage == TakeoverStage::AwaitSilence && state.owner != index =>
             {
                 state.has_paused[state.owner] = true;
-                state.newcomers[index].stage = Stage::ReplaceOwner;
+                state.newcomers[index].stage = TakeoverStage::ReplaceOwner;
             }
             Action::Crash(index) if !state.has_crashed && !state.newcomers[index].is_refused => {
                 // After its history, the data directory may not be complete yet.
@@ -80,52 +80,52 @@ impl Takeover {
     fn advance(&self, state: &mut State, index: usize) -> Option<()> {
         let mut own = Some(state.newcomers[index]).filter(|own| !own.is_refused)?;
         own.stage = match own.stage {
-            Stage::Preflight => {
+            TakeoverStage::Preflight => {
                 (own.origin, own.look) = (state.origin, self.look(state));
                 own.commits = own.look.commits;
-                if state.owner == index { Stage::ReplaceOwner } else { Stage::AwaitSilence }
+                if state.owner == index { TakeoverStage::ReplaceOwner } else { TakeoverStage::AwaitSilence }
             }
-            Stage::AwaitSilence if self.keeps(Rule::AwaitAnswer) && self.owner_answers(state)? => {
+            TakeoverStage::AwaitSilence if self.keeps(Rule::AwaitAnswer) && self.owner_answers(state)? => {
                 own = Newcomer { is_refused: true, ..Newcomer::default() };
-                Stage::AwaitSilence
+                TakeoverStage::AwaitSilence
             }
-            Stage::AwaitSilence => Stage::ReplaceOwner,
-            Stage::ReplaceOwner if own.origin != state.origin && self.keeps(Rule::SuccessorIsCreateOnly) => {
-                Stage::Preflight
+            TakeoverStage::AwaitSilence => TakeoverStage::ReplaceOwner,
+            TakeoverStage::ReplaceOwner if own.origin != state.origin && self.keeps(Rule::SuccessorIsCreateOnly) => {
+                TakeoverStage::Preflight
             }
-            Stage::ReplaceOwner => {
+            TakeoverStage::ReplaceOwner => {
                 state.displaced_living |= state.owner != index && !state.has_paused[state.owner];
                 (state.owner, state.origin, own.origin) = (index, state.origin + 1, state.origin + 1);
-                Stage::WriteRecord
+                TakeoverStage::WriteRecord
             }
-            Stage::WriteRecord => {
+            TakeoverStage::WriteRecord => {
                 state.named = index;
-                Stage::LookAgain
+                TakeoverStage::LookAgain
             }
-            Stage::LookAgain
+            TakeoverStage::LookAgain
                 if self.keeps(Rule::LookAgain) && (own.look, own.origin) != (self.look(state), state.origin) =>
             {
-                Stage::Preflight
+                TakeoverStage::Preflight
             }
-            Stage::LookAgain => Stage::UploadHistory,
-            Stage::UploadHistory
+            TakeoverStage::LookAgain => TakeoverStage::UploadHistory,
+            TakeoverStage::UploadHistory
                 if state.timelines[own.timeline()].is_some() && self.keeps(Rule::HistoryBeforeServing) =>
             {
-                Stage::Preflight
+                TakeoverStage::Preflight
             }
-            Stage::UploadHistory => {
+            TakeoverStage::UploadHistory => {
                 state.timelines[own.timeline()].get_or_insert(Timeline { origin: own.origin, commits: own.commits });
-                Stage::Serving
+                TakeoverStage::Serving
             }
-            Stage::Serving => {
+            TakeoverStage::Serving => {
                 state.serving_owner().filter(|_| state.owner == index)?;
                 let commit = 4 << index;
                 state.timelines[own.timeline()].as_mut()?.commits |= commit;
                 (own.commits, state.promised, state.named) = (own.commits | commit, state.promised | commit, index);
-                Stage::Serving
+                TakeoverStage::Serving
             }
         };
-        state.newcomers[index] = if own.stage == Stage::Preflight { Newcomer::default() } else { own };
+        state.newcomers[index] = if own.stage == TakeoverStage::Preflight { Newcomer::default() } else { own };
         Some(())
     }
 
@@ -133,8 +133,8 @@ impl Takeover {
     fn owner_answers(&self, state: &State) -> Option<bool> {
         match state.newcomers.get(state.owner).map(|owner| owner.stage) {
             // Its data tells it that the record is about it, whichever UID that has.
-            None | Some(Stage::Serving) => Some(true),
-            Some(Stage::WriteRecord | Stage::LookAgain | Stage::UploadHistory) => None,
+            None | Some(TakeoverStage::Serving) => Some(true),
+            Some(TakeoverStage::WriteRecord | TakeoverStage::LookAgain | TakeoverStage::UploadHistory) => None,
             // It restores again, which can take longer than the wait.
             Some(_) => Some(self.keeps(Rule::NewOwnerAnswers) || state.named == state.owner),
         }

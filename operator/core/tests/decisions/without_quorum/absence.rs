@@ -5,7 +5,7 @@ use pgherd_core::{
     cluster::{
         election::ElectionBlocker,
         failover::Step,
-        mark::Mark,
+        mark::WalMark,
         register::{PrimaryStall, Promotion, Term, VoterSet},
         transitions::register_regranted,
     },
@@ -28,7 +28,7 @@ fn point(timeline: u32, lsn: u64) -> WalPoint {
 /// Gives the Lease a mark, and lets c-1 be the only replica.
 fn marked(mut case: Case) -> Case {
     let [flushed, streamed, overdue] = [END, STREAMED, OVERDUE].map(|lsn| Some(point(3, lsn)));
-    case.rules.last.mark = Some(Mark { term: Term(2), flushed, streamed, overdue, ..Mark::default() });
+    case.rules.last.mark = Some(WalMark { term: Term(2), flushed, streamed, overdue, ..WalMark::default() });
     case.pods.remove("c-2");
     case
 }
@@ -95,7 +95,7 @@ fn a_member_that_has_missed_a_term_waits_until_the_full_primary_has_room() {
     let mut case = full();
     case.register.timeline = Some(TimelineId(4));
     // A stored mark can have no more than this.
-    case.rules.last.mark = Some(Mark { term: Term(2), flushed: Some(point(4, END)), ..Mark::default() });
+    case.rules.last.mark = Some(WalMark { term: Term(2), flushed: Some(point(4, END)), ..WalMark::default() });
     let Step::Blocked { blocker, why, missing, .. } = case.elect(&[(1, COMPLETE)]) else { panic!("it is promoted") };
     assert_eq!((blocker, missing[0].pod.as_str()), (ElectionBlocker::OldData, "c-0"));
     assert_eq!(
@@ -147,7 +147,7 @@ fn the_rule_holds_from_the_moment_at_which_mode_preferred_stops_waiting_for_repl
 /// No commit follows the position at which the replica has left.
 fn idle(mut case: Case) -> Case {
     let (committed, is_final) = (Some(point(3, OVERDUE - 1)), case.register.shutdown_lsn.is_some());
-    case.rules.last.mark = case.rules.last.mark.map(|mark| Mark { committed, is_final, ..mark });
+    case.rules.last.mark = case.rules.last.mark.map(|mark| WalMark { committed, is_final, ..mark });
     case
 }
 
@@ -171,7 +171,7 @@ fn the_mark_of_an_earlier_timeline_does_not_prove_that_the_last_primary_was_idle
 #[test]
 fn a_blocked_failover_says_what_would_be_lost_and_names_no_archive_without_a_store() {
     let mut case = marked(Case::silent());
-    case.rules.last.mark = case.rules.last.mark.map(|mark| Mark { next_xid: Some(812), ..mark });
+    case.rules.last.mark = case.rules.last.mark.map(|mark| WalMark { next_xid: Some(812), ..mark });
     case.rules.lacks_store = true;
     let replica = case.pods.get_mut("c-1").and_then(|pod| pod.status.as_mut()).expect("a status");
     replica.health.replayed = Some(Replayed { next_xid: 800, time: "2026-12-01T03:00:00Z".parse().expect("a time") });

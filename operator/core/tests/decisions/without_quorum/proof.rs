@@ -5,7 +5,7 @@ use pgherd_core::{
         election::ElectionBlocker,
         failover::Step,
         former_primary::CERTAIN_LOSS_WAIT_MS,
-        mark::Mark,
+        mark::WalMark,
         mode::Mode,
         promotions::register_promoted,
         register::{MemberId, Promotion, Register, Term, VoterSet},
@@ -75,7 +75,7 @@ fn a_winner_that_has_never_begun_its_term_is_replaced_by_a_member_with_as_much_w
     let mut case = preferred(Case::silent());
     let claimed = register_claimed(&register_sealed(&case.register), "c-2", "u2", &MemberId("m2".into()));
     let (timeline, term) = (TimelineId(3), claimed.term);
-    let mark = Some(Mark { term, flushed: Some(WalPoint { timeline, lsn: Lsn(END) }), ..Mark::default() });
+    let mark = Some(WalMark { term, flushed: Some(WalPoint { timeline, lsn: Lsn(END) }), ..WalMark::default() });
     let promotion = Promotion { term, parent_term: Term(2), parent_timeline: timeline };
     case.register = register_promoted(Register { mark, ..claimed }, promotion);
     assert_eq!(outcome(case.elect(&[(1, END)])), proven("c-1"));

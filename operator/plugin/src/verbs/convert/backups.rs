@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::source::{Field, Kind, Source, Verdict, set};
+use super::source::{Field, FieldVerdict, Kind, Source, set};
 use crate::json::Fields;
 
 const BARMAN: &str = "barman-cloud.cloudnative-pg.io";
@@ -124,7 +124,7 @@ fn convert_s3(old: &Field<'_>) -> Value {
     let (endpoint, keys) = (old.get("endpointURL"), old.get("s3Credentials"));
     let url = endpoint.take_text().unwrap_or_else(|| {
         endpoint.note(
-            Verdict::NeedsYou,
+            FieldVerdict::NeedsYou,
             "The new cluster assumes us-east-1. Correct endpoint and region in backup.objectStore.",
         );
         "https://s3.us-east-1.amazonaws.com"
@@ -137,7 +137,7 @@ fn convert_s3(old: &Field<'_>) -> Value {
         keys.get("region").refuse("Write the region from that Secret into backup.objectStore.region.");
     }
     if keys.get("inheritFromIAMRole").take() == true {
-        keys.note(Verdict::NeedsYou, "Let the IAM role trust the ServiceAccounts of the new cluster.");
+        keys.note(FieldVerdict::NeedsYou, "Let the IAM role trust the ServiceAccounts of the new cluster.");
     }
     let Some(secret) = keys.get("accessKeyId.name").take_text() else { return new };
     set(&mut new, "credentialsSecretRef.name", secret);

@@ -7,7 +7,7 @@ use super::{
     Start, backups,
     passwords::{self, PasswordCopy},
     postgresql, roles,
-    source::{Field, Kind, Source, Verdict, push, set},
+    source::{Field, FieldVerdict, Kind, Source, push, set},
     tls,
 };
 use crate::json::Fields;
@@ -47,11 +47,13 @@ pub(super) fn convert(source: &Source, all: &[Source], suffix: &str, start: Star
     if all.iter().any(|other| {
         other.kind == Kind::Cluster && other.namespace == source.namespace && other.document.name() == name
     }) {
-        source.root().note(Verdict::NeedsYou, format!("Another Cluster is called {name}. Choose another --suffix."));
+        source
+            .root()
+            .note(FieldVerdict::NeedsYou, format!("Another Cluster is called {name}. Choose another --suffix."));
     }
     if name.len() > MAX_CLUSTER_LENGTH {
         source.root().note(
-            Verdict::NeedsYou,
+            FieldVerdict::NeedsYou,
             format!("Shorten the name {name} to {MAX_CLUSTER_LENGTH} characters, in all objects."),
         );
     }
@@ -76,12 +78,12 @@ pub(super) fn convert(source: &Source, all: &[Source], suffix: &str, start: Star
         true => ", and need TLS unless you set tls.mode: Optional.",
         false => ". They need no TLS, as before. Remove tls.mode once all of them use it.",
     };
-    source.root().note(Verdict::Differs, format!("Clients connect to {name}-rw or {name}-ro{about_tls}"));
-    source.root().note(Verdict::Differs, "Metrics have other names, without the prefix cnpg_.");
+    source.root().note(FieldVerdict::Differs, format!("Clients connect to {name}-rw or {name}-ro{about_tls}"));
+    source.root().note(FieldVerdict::Differs, "Metrics have other names, without the prefix cnpg_.");
     let application = roles::convert(source, all, &mut spec, &name, start);
     let (scripts, copies) = if start == Start::Empty {
         source.root().note(
-            Verdict::Differs,
+            FieldVerdict::Differs,
             format!("{name} starts empty. Bring the data over with --follow, or with spec.migration."),
         );
         (roles::convert_initdb(source, &mut spec, &name, application.database), Vec::new())
@@ -108,13 +110,13 @@ fn follow(source: &Source, spec: &mut Value, name: &str, owner: &str, start: Sta
             "Create the Secret {secret}, with the uri of a replication login at {old}-rw, and the ca.crt of {old}-ca. Or let \
              kubectl pgherd move-in create all Secrets."
         );
-        source.root().note(Verdict::NeedsYou, login);
+        source.root().note(FieldVerdict::NeedsYou, login);
         for PasswordCopy { role, from, to } in &copies {
             let advice = format!(
                 "Copy the key password of the Secret {from} into a new Secret {to}, so that the role {role} keeps it. \
                  CloudNativePG deletes {from} together with the Cluster."
             );
-            source.root().note(Verdict::NeedsYou, advice);
+            source.root().note(FieldVerdict::NeedsYou, advice);
         }
     }
     copies
@@ -191,7 +193,7 @@ fn convert_references(old: &Field<'_>, spec: &mut Value, name: &str) {
     for queries in old.get("monitoring.customQueriesConfigMap").items() {
         let reference = queries.take();
         if reference["name"] == "cnpg-default-monitoring" {
-            queries.note(Verdict::NotNeeded, "");
+            queries.note(FieldVerdict::NotNeeded, "");
         } else {
             push(spec, "monitoring.queries", json!({"configMapKeyRef": reference}));
         }
@@ -201,7 +203,7 @@ fn convert_references(old: &Field<'_>, spec: &mut Value, name: &str) {
         set(spec, "tls.secretRef.name", secret);
         old.get("certificates.serverCASecret").take_if(secret);
         certificate.note(
-            Verdict::NeedsYou,
+            FieldVerdict::NeedsYou,
             format!("Add the new Services, such as {name}-rw, to the names of this certificate."),
         );
     }
@@ -231,6 +233,6 @@ fn convert_pooler(old: &Field<'_>, spec: &mut Value, name: &str) {
             container.copy(&mut new, &["image", "resources"]);
         }
     }
-    old.note(Verdict::Differs, format!("Its clients connect to {name}-{service}."));
+    old.note(FieldVerdict::Differs, format!("Its clients connect to {name}-{service}."));
     set(spec, field, new);
 }

@@ -1,6 +1,6 @@
 //! Reports every field that no translation has taken, also one that this release has never seen.
 
-use super::source::{Field, Kind, Note, Source, Verdict, is_empty};
+use super::source::{Field, FieldVerdict, Kind, Note, Source, is_empty};
 
 /// Kubernetes and its tools write these fields, or they identify the object. Each is the beginning of a path.
 const BOOKKEEPING: &[&str] = &[
@@ -118,7 +118,7 @@ pub(super) fn list_notes(source: Source) -> Vec<Note> {
     let (root, is_unused) = (source.root(), source.handled.borrow().is_empty());
     match source.kind {
         Kind::Unrelated => {
-            root.note(Verdict::Differs, "It is not part of the output. Keep it if the new cluster refers to it.")
+            root.note(FieldVerdict::Differs, "It is not part of the output. Keep it if the new cluster refers to it.")
         }
         Kind::Unsupported => root.refuse(
             "Only a named Cluster, ScheduledBackup, Pooler, Database, ObjectStore or image catalog is translated.",
@@ -146,14 +146,14 @@ fn report(source: &Source, field: &Field<'_>) -> bool {
     }
     let children: Vec<_> = field.entries().into_iter().map(|(_, child)| child).chain(field.items()).collect();
     if NOT_NEEDED.iter().any(|end| path.ends_with(end)) {
-        field.note(Verdict::NotNeeded, "");
+        field.note(FieldVerdict::NotNeeded, "");
     } else if let Some((_, advice)) = ADVICE.iter().find(|(end, _)| path.ends_with(end)) {
         field.refuse(*advice);
     } else if !children.is_empty() {
         return report_children(source, field, &children);
     } else if path.starts_with("metadata.") && !path.contains("cnpg.io/") {
         field.note(
-            Verdict::Differs,
+            FieldVerdict::Differs,
             "It is not copied, because a tool such as Argo CD could take it as a mark of ownership.",
         );
     } else {

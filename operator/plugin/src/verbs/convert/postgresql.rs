@@ -10,7 +10,7 @@ use pgherd_core::postgres::{
 use serde_json::{Value, json};
 
 use super::{
-    source::{Field, Kind, Source, Verdict, push, set},
+    source::{Field, FieldVerdict, Kind, Source, push, set},
     tls::split_rule,
 };
 use crate::json::Fields;
@@ -62,7 +62,7 @@ pub(super) fn convert(source: &Source, all: &[Source], spec: &mut Value) {
         }
         match rule.take_text().map(convert_rule) {
             Some(Ok(Some(entry))) => push(spec, "postgresql.pgHba", entry),
-            Some(Ok(None)) => rule.note(Verdict::NotNeeded, ""),
+            Some(Ok(None)) => rule.note(FieldVerdict::NotNeeded, ""),
             Some(Err(why)) => rule.refuse(format!("The rule is left out, which changes who can log in. {why}")),
             None => {}
         }
@@ -109,7 +109,7 @@ fn convert_image(source: &Source, all: &[Source], spec: &mut Value) {
         catalog.refuse("pgherd has no image catalogs. Add the catalog with -f, or check version and set image.");
     } else {
         image.note(
-            Verdict::NeedsYou,
+            FieldVerdict::NeedsYou,
             "The manifest names no image. Set version to the major version that the old cluster runs.",
         );
     }
@@ -134,7 +134,7 @@ fn convert_replica(rule: &Field<'_>, [user, address, method]: [&str; 3], spec: &
     let is_known_form =
         is_one_role && matches!(method, "scram-sha-256" | "md5") && (address == "all" || is_cidr(address));
     if user == "streaming_replica" || (method, user) == ("reject", "all") {
-        rule.note(Verdict::NotNeeded, "");
+        rule.note(FieldVerdict::NotNeeded, "");
     } else if is_known_form && spec.get("outsideReplica").is_none() {
         set(spec, "outsideReplica.role", user);
         set(spec, "outsideReplica.address", (address != "all").then_some(address));
@@ -157,7 +157,7 @@ fn convert_parameters(old: &Field<'_>, spec: &mut Value) {
             other => other.to_string(),
         };
         if INTERNAL.iter().any(|start| name.starts_with(start)) || FILLED_IN.contains(&(name, &value)) {
-            field.note(Verdict::NotNeeded, "");
+            field.note(FieldVerdict::NotNeeded, "");
             continue;
         }
         let one = BTreeMap::from([(name.to_owned(), value)]);
@@ -175,13 +175,13 @@ fn convert_parameters(old: &Field<'_>, spec: &mut Value) {
         preload(&mut parameters, module);
         if AUTOMATIC[2..].contains(&module) && spec.get("image").is_none() {
             listed.note(
-                Verdict::NeedsYou,
+                FieldVerdict::NeedsYou,
                 format!("pgherd's default image lacks {module}. Set image to one that has it."),
             );
         }
         if matches!(module, "pg_stat_statements" | "pgaudit") {
             listed.note(
-                Verdict::Differs,
+                FieldVerdict::Differs,
                 format!("{module} is loaded. To create its extension too, list it in roles[].databases[].extensions."),
             );
         }

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{
     Start, scripts,
-    source::{Field, Kind, Source, Verdict, push, set},
+    source::{Field, FieldVerdict, Kind, Source, push, set},
 };
 use crate::json::Fields;
 
@@ -44,7 +44,7 @@ pub(super) fn convert<'a>(
     first.rename(&mut roles[0], &[("secret.name", PASSWORD)]);
     if BUILT_IN.contains(&database) {
         first.get("database").note(
-            Verdict::Differs,
+            FieldVerdict::Differs,
             "pgherd does not manage this database. Unless a role owns another one, it adds the role app with the database app.",
         );
     } else {
@@ -55,7 +55,9 @@ pub(super) fn convert<'a>(
     } else {
         format!("the Secret {name}-{}-app", owner.to_lowercase().replace('_', "-"))
     };
-    source.root().note(Verdict::Differs, format!("Clients find their login in {secret}, which has no key fqdn-uri."));
+    source
+        .root()
+        .note(FieldVerdict::Differs, format!("Clients find their login in {secret}, which has no key fqdn-uri."));
 
     for role in list_present(old.get("managed.roles").items()) {
         let Some(name) = role.get("name").take_text() else { continue };
@@ -73,7 +75,7 @@ pub(super) fn convert<'a>(
     if owner == "postgres" && start == Start::Empty && roles[0].at(PASSWORD).is_null() {
         set(&mut roles[0], PASSWORD, format!("{name}-superuser-password"));
         first.get("owner").note(
-            Verdict::NeedsYou,
+            FieldVerdict::NeedsYou,
             format!("pgherd generates no password for the superuser. Create the Secret {name}-superuser-password with the key password."),
         );
     }
@@ -106,7 +108,7 @@ fn convert_superuser(source: &Source, roles: &mut Vec<Value>, start: Start) {
         // It gets a copy of its present password.
         None if start != Start::Empty => set(find_or_add(roles, "postgres"), "name", "postgres"),
         None => old.get("enableSuperuserAccess").note(
-            Verdict::NeedsYou,
+            FieldVerdict::NeedsYou,
             "Put a password into a Secret, and add the role postgres with that passwordSecretRef.",
         ),
     }

@@ -3,7 +3,7 @@
 use pgherd_core::postgres::statements::split_statements;
 use serde_json::{Value, json};
 
-use super::source::{Field, Verdict, push, set};
+use super::source::{Field, FieldVerdict, push, set};
 use crate::json::Fields;
 
 /// Returns the data of the ConfigMap. CloudNativePG runs all of this SQL as the superuser.
@@ -28,7 +28,7 @@ pub(super) fn convert(initdb: &Field<'_>, spec: &mut Value, application: &str, m
     }
     if spec.get("scripts").is_some() {
         initdb.note(
-            Verdict::Differs,
+            FieldVerdict::Differs,
             "Its SQL is in spec.scripts. Remove these scripts if you bring over data in which they have run.",
         );
     }

@@ -22,7 +22,7 @@ pub(super) enum Kind {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub(in crate::verbs) enum Verdict {
+pub(in crate::verbs) enum FieldVerdict {
     NotNeeded,
     Differs,
     NeedsYou,
@@ -31,7 +31,7 @@ pub(in crate::verbs) enum Verdict {
 /// A note does not repeat the value of an untranslated field, because that may be a password.
 #[derive(Debug, PartialEq, Serialize)]
 pub(in crate::verbs) struct Note {
-    pub verdict: Verdict,
+    pub verdict: FieldVerdict,
     pub object: String,
     /// Empty if the note is about the whole object.
     pub field: String,
@@ -168,13 +168,13 @@ impl<'a> Field<'a> {
         }
     }
 
-    pub(super) fn note(&self, verdict: Verdict, advice: impl Into<String>) {
+    pub(super) fn note(&self, verdict: FieldVerdict, advice: impl Into<String>) {
         let document = &self.source.document;
         let object = format!("{} {}", document.given("kind").unwrap_or("A document"), document.name());
         let note = Note { verdict, object, field: self.path.clone(), advice: advice.into() };
         let mut notes = self.source.notes.borrow_mut();
-        if verdict == Verdict::NeedsYou {
-            notes.retain(|known| known.verdict != Verdict::NotNeeded || known.field != note.field);
+        if verdict == FieldVerdict::NeedsYou {
+            notes.retain(|known| known.verdict != FieldVerdict::NotNeeded || known.field != note.field);
         }
         if !notes.contains(&note) {
             notes.push(note);
@@ -184,7 +184,7 @@ impl<'a> Field<'a> {
     /// Leaves the whole field to the user.
     pub(super) fn refuse(&self, advice: impl Into<String>) {
         self.take();
-        self.note(Verdict::NeedsYou, advice);
+        self.note(FieldVerdict::NeedsYou, advice);
     }
 }
 

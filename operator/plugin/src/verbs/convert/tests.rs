@@ -22,7 +22,12 @@ fn convert_spec(fields: Value, others: &[Value], start: Start) -> Conversion {
 }
 
 fn list_open_fields(conversion: &Conversion) -> Vec<&str> {
-    conversion.notes.iter().filter(|note| note.verdict == Verdict::NeedsYou).map(|note| note.field.as_str()).collect()
+    conversion
+        .notes
+        .iter()
+        .filter(|note| note.verdict == FieldVerdict::NeedsYou)
+        .map(|note| note.field.as_str())
+        .collect()
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::source::{Field, Verdict, set};
+use super::source::{Field, FieldVerdict, set};
 
 /// A rule with one of these addresses is meant for every client.
 const EVERYWHERE: [&str; 3] = ["all", "0.0.0.0/0", "::/0"];
@@ -32,7 +32,7 @@ pub(super) fn keep_clients(old: &Field<'_>, spec: &mut Value) -> bool {
     }
     for (rule, words) in before.iter().filter(|_| closing.is_some()) {
         if matches!(words[..], ["hostssl", database, _, _, "scram-sha-256" | "md5"] if database != "replication") {
-            rule.note(Verdict::Differs, "With tls.mode: Optional, this rule also admits clients without TLS.");
+            rule.note(FieldVerdict::Differs, "With tls.mode: Optional, this rule also admits clients without TLS.");
         }
     }
     false

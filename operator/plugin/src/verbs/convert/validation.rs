@@ -3,7 +3,7 @@
 use pgherd_crds::manifest::build_published;
 use serde_json::Value;
 
-use super::source::{Note, Verdict};
+use super::source::{FieldVerdict, Note};
 use crate::{
     error::{Error, Result},
     json::Fields,
@@ -31,7 +31,7 @@ pub(super) fn list_notes(objects: &[Value]) -> Result<Vec<Note>> {
         for object in objects.iter().filter(|object| object["kind"] == definition.spec.names.kind) {
             let name = format!("{} {}", object.text("kind"), object.name());
             notes.extend(list_faults(schema, object).into_iter().map(|(field, why)| Note {
-                verdict: Verdict::NeedsYou,
+                verdict: FieldVerdict::NeedsYou,
                 object: name.clone(),
                 field,
                 advice: format!("Kubernetes would refuse the result. {why}."),

@@ -16,7 +16,7 @@ use crate::{
     objects::{Cluster, Text},
     request::{PromotionTarget, Request},
     verbs::{
-        convert::Verdict,
+        convert::FieldVerdict,
         gitops::require_suspended,
         take_over::preflight::{Findings, judge_standby},
     },
@@ -63,9 +63,9 @@ pub(super) async fn observe_readiness(moving: &Move<'_>) -> Result<Findings> {
 fn add_conversion(plan: &Plan, findings: &mut Findings) {
     let list =
         |verdict| plan.conversion.notes.iter().filter(move |note| note.verdict == verdict).map(ToString::to_string);
-    findings.notes.extend(list(Verdict::Differs));
-    findings.refusals.extend(list(Verdict::NeedsYou));
-    if list(Verdict::NeedsYou).next().is_some() {
+    findings.notes.extend(list(FieldVerdict::Differs));
+    findings.refusals.extend(list(FieldVerdict::NeedsYou));
+    if list(FieldVerdict::NeedsYou).next().is_some() {
         let way = "To settle the blockers in the manifest, correct the output of --dry-run, apply it, and run this command again";
         findings.notes.push(way.to_owned());
     }

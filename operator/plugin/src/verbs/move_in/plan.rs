@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{
     Move,
     source::{self, MARK},
-    stage::{Names, Stage},
+    stage::{MoveStage, Names},
 };
 use crate::{
     api::Kind,
@@ -130,7 +130,7 @@ impl Plan {
 
     pub(super) fn describe(&self, names: &Names) -> Vec<String> {
         let wait = format!("Wait until {} has the data and is ready to take over.", names.new);
-        [self.describe_preparations(names), vec![wait], Stage::Serving.describe_rest(names)].concat()
+        [self.describe_preparations(names), vec![wait], MoveStage::Serving.describe_rest(names)].concat()
     }
 }
 

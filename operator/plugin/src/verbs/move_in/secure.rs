@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{
     Move, clients,
     source::{self, MARK, STANDBY_SIGNAL},
-    stage::{Names, Stage, decide_stage},
+    stage::{MoveStage, Names, decide_stage},
     switch::{Replay, WRITE, read_control_data},
 };
 use crate::{
@@ -56,7 +56,7 @@ async fn demote(moving: &Move<'_>, old: &Value, new: &Cluster) -> Result<()> {
     let settings = moving.reach(new.status.primary.text()).query("postgres", SETTINGS, &[]).await?;
     let raised = list_raised(&control_data, &settings);
     let build = |old: &Value| match decide_stage(names, old, Some(new))? {
-        Stage::Promoted => Ok(Some(source::build_demotion(old, names, &raised))),
+        MoveStage::Promoted => Ok(Some(source::build_demotion(old, names, &raised))),
         _ => Ok(None),
     };
     moving.update_old(build).await?;

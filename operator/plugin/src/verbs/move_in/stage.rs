@@ -28,7 +28,7 @@ impl Names {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum MoveStage {
     /// The source takes the writes.
     Serving,
     /// This verb has fenced the source, and the promotion is not complete.
@@ -39,7 +39,7 @@ pub(super) enum Stage {
     Demoted,
 }
 
-impl Stage {
+impl MoveStage {
     /// The steps that follow the preparation.
     pub(super) fn describe_rest(self, Names { old, new, .. }: &Names) -> Vec<String> {
         let steps = [
@@ -59,19 +59,19 @@ impl Stage {
 }
 
 /// Refuses every state that this verb can't have left behind, because either side may have the newer data there.
-pub(super) fn decide_stage(names: &Names, old: &Value, new: Option<&Cluster>) -> Result<Stage> {
+pub(super) fn decide_stage(names: &Names, old: &Value, new: Option<&Cluster>) -> Result<MoveStage> {
     let Names { old: old_name, new: new_name, .. } = names;
     let is_promoted = new.is_some_and(|new| new.status.system_id.given().is_some());
     let follows = |new: &Cluster| new.spec.source_server_secret().is_some();
     let is_stopped = source::is_fenced(old) && source::read_mark(old).is_some_and(|(target, _)| target == new_name);
     Err(Error::Refused(match new {
-        _ if is_promoted && source::is_replica_of(old, new_name) => return Ok(Stage::Demoted),
+        _ if is_promoted && source::is_replica_of(old, new_name) => return Ok(MoveStage::Demoted),
         _ if old.at("spec.replica.enabled") == true || old.given("spec.replica.primary").is_some() => {
             format!(
                 "{old_name} has spec.replica, so it follows another cluster or may do so. Move the primary cluster, without that field."
             )
         }
-        _ if is_promoted && is_stopped => return Ok(Stage::Promoted),
+        _ if is_promoted && is_stopped => return Ok(MoveStage::Promoted),
         _ if is_promoted => format!(
             "{new_name} has a database of its own, and {old_name} is not stopped for a move to it. Either may have commits that the \
              other lacks, so both stay as they are. For a new move, choose another --suffix."
@@ -79,7 +79,7 @@ pub(super) fn decide_stage(names: &Names, old: &Value, new: Option<&Cluster>) ->
         Some(new) if !follows(new) => {
             format!("{new_name} exists, and follows no running server. Choose another --suffix.")
         }
-        Some(_) if is_stopped => return Ok(Stage::Stopped),
+        Some(_) if is_stopped => return Ok(MoveStage::Stopped),
         None if is_stopped => format!(
             "{old_name} was stopped for a move to {new_name}, which is gone. If that has never taken writes, remove the annotations \
              {FENCE} and {MARK} from {old_name}."
@@ -93,7 +93,7 @@ pub(super) fn decide_stage(names: &Names, old: &Value, new: Option<&Cluster>) ->
         Some(new) if new.promote().is_some() => {
             format!("{new_name} has a promotion waiting, although {old_name} is not stopped. Remove {PROMOTE} first.")
         }
-        _ => return Ok(Stage::Serving),
+        _ => return Ok(MoveStage::Serving),
     }))
 }
 
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
     use crate::objects::tests::typed;
 
-    fn decide(old: &Value, new: Option<&Value>) -> std::result::Result<Stage, String> {
+    fn decide(old: &Value, new: Option<&Value>) -> std::result::Result<MoveStage, String> {
         decide_stage(&Names::new("shop", "pg"), old, new.map(typed)).map_err(|error| error.to_string())
     }
 
@@ -121,13 +121,17 @@ mod tests {
         let promoted = json!({"status": {"systemId": "7"}});
         let demoted = json!({"spec": {"replica": {"enabled": true, "source": "shop-pg"}}});
         for (old, new, stage) in [
-            (&serving, None, Stage::Serving),
-            (&serving, Some(&following), Stage::Serving),
-            (&json!({"metadata": {"annotations": {FENCE: "[]", MARK: "shop-pg/1"}}}), Some(&following), Stage::Serving),
-            (&fenced, Some(&following), Stage::Stopped),
-            (&fenced, Some(&asked), Stage::Stopped),
-            (&fenced, Some(&promoted), Stage::Promoted),
-            (&demoted, Some(&promoted), Stage::Demoted),
+            (&serving, None, MoveStage::Serving),
+            (&serving, Some(&following), MoveStage::Serving),
+            (
+                &json!({"metadata": {"annotations": {FENCE: "[]", MARK: "shop-pg/1"}}}),
+                Some(&following),
+                MoveStage::Serving,
+            ),
+            (&fenced, Some(&following), MoveStage::Stopped),
+            (&fenced, Some(&asked), MoveStage::Stopped),
+            (&fenced, Some(&promoted), MoveStage::Promoted),
+            (&demoted, Some(&promoted), MoveStage::Demoted),
         ] {
             assert_eq!(decide(old, new), Ok(stage), "{old}");
         }

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{
     Move, plan,
     source::{self, MARK},
-    stage::{Names, Stage, decide_stage},
+    stage::{MoveStage, Names, decide_stage},
 };
 use crate::{
     api::{CLUSTERS, LEASES, PODS},
@@ -128,9 +128,9 @@ impl Switch<'_> {
         let (names, new) = (&self.moving.names, self.moving.get_new().await?);
         let fence = |old: &Value| {
             match decide_stage(names, old, Some(&new))? {
-                Stage::Serving => source::find_primary(old).map(|_| ())?,
-                Stage::Stopped | Stage::Promoted => {}
-                Stage::Demoted => {
+                MoveStage::Serving => source::find_primary(old).map(|_| ())?,
+                MoveStage::Stopped | MoveStage::Promoted => {}
+                MoveStage::Demoted => {
                     return Err(Error::Refused("another call has finished the move meanwhile".to_owned()));
                 }
             }

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 pub(crate) use self::inherit::remove_cron;
 pub(crate) use self::scratch::use_scratch_class;
-use super::{Outcome, describe_result};
+use super::{RestoreEnd, describe_result};
 use crate::{
     api::{CLAIMS, CLUSTERS, PGHERD},
     cli::Restore,
@@ -189,7 +189,7 @@ pub(crate) fn judge(copy: &Cluster, now: &Zoned) -> std::result::Result<Step, St
             let RecoveryStatus { source_timeline, last_transaction, differences, .. } =
                 copy.status.recovery.clone().unwrap_or_default();
             let outcome =
-                Outcome { source_timeline, last_transaction: last_transaction.time(), differences: &differences };
+                RestoreEnd { source_timeline, last_transaction: last_transaction.time(), differences: &differences };
             Step::Done(describe_result(copy.name(), copy.recovery().and_then(|it| it.target.as_ref()), &outcome, now))
         }
         None => Step::of_member(member, describe_work(member).unwrap_or_default()),

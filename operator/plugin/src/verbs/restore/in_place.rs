@@ -9,7 +9,7 @@ use pgherd_crds::{
     },
 };
 
-use super::{Outcome, describe_result};
+use super::{RestoreEnd, describe_result};
 use crate::{
     api::CLUSTERS,
     cli::Change,
@@ -82,7 +82,7 @@ fn judge(cluster: &Cluster, id: &str, now: &Zoned) -> Result<Step> {
 pub(super) fn describe_end(cluster: &Cluster, now: &Zoned) -> String {
     let RestoreStatus { source_timeline, last_transaction, differences, .. } =
         cluster.status.restore.clone().unwrap_or_default();
-    let outcome = Outcome { source_timeline, last_transaction: last_transaction.time(), differences: &differences };
+    let outcome = RestoreEnd { source_timeline, last_transaction: last_transaction.time(), differences: &differences };
     describe_result(cluster.name(), cluster.spec.restore.as_ref().and_then(|it| it.target.as_ref()), &outcome, now)
 }
 

@@ -12,7 +12,7 @@ use crate::{
 
 /// How far the standby has come with the token.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum TokenStage {
     /// It is about to get it. The source may still go back into service.
     Given,
     /// It has been promoted.
@@ -20,12 +20,12 @@ pub(super) enum Stage {
 }
 
 /// Fails if the token is another standby's. Of two calls at the same time, only one succeeds.
-pub(super) async fn note_token(api: &Api, source: &str, standby: &Cluster, stage: Stage) -> Result<()> {
+pub(super) async fn note_token(api: &Api, source: &str, standby: &Cluster, stage: TokenStage) -> Result<()> {
     update(api, source, |source| build_note(source, standby, stage).map(Some)).await.map(drop)
 }
 
 /// The note as a merge patch of the source.
-pub(super) fn build_note(source: &Cluster, standby: &Cluster, stage: Stage) -> Result<Value> {
+pub(super) fn build_note(source: &Cluster, standby: &Cluster, stage: TokenStage) -> Result<Value> {
     let not_demoted = || Error::Refused(format!("the source {} is no longer demoted.", source.name()));
     let token = source.status.handover.given().ok_or_else(not_demoted)?.to_owned();
     let name = format!("{}/{}", standby.namespace(), standby.name());
@@ -49,7 +49,7 @@ pub(super) fn build_note(source: &Cluster, standby: &Cluster, stage: Stage) -> R
     let note = DemotionNote {
         token,
         given_to: Some(identity),
-        used_by: known.used_by.or((stage == Stage::Used).then_some(name)),
+        used_by: known.used_by.or((stage == TokenStage::Used).then_some(name)),
     };
     Ok(json!({"metadata": {"annotations": {keys::HANDOVER: note.to_string()}}}))
 }
@@ -64,11 +64,14 @@ mod tests {
         let [east, west] =
             ["east", "west"].map(|uid| json!({"metadata": {"namespace": "web", "name": "shop", "uid": uid}}));
         let mut source = json!({"status": {"handover": "pgherd1-A"}});
-        for (stage, words) in [(Stage::Given, "given to web/shop (east)"), (Stage::Used, "already promoted")] {
+        for (stage, words) in [(TokenStage::Given, "given to web/shop (east)"), (TokenStage::Used, "already promoted")]
+        {
             source["metadata"] = build_note(typed(&source), typed(&east), stage).unwrap()["metadata"].take();
-            assert!(build_note(typed(&source), typed(&west), Stage::Given).unwrap_err().to_string().contains(words));
+            assert!(
+                build_note(typed(&source), typed(&west), TokenStage::Given).unwrap_err().to_string().contains(words)
+            );
         }
         source["status"]["handover"] = json!("pgherd1-B");
-        build_note(typed(&source), typed(&west), Stage::Given).unwrap();
+        build_note(typed(&source), typed(&west), TokenStage::Given).unwrap();
     }
 }

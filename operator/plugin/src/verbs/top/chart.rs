@@ -7,7 +7,7 @@ use pgherd_core::load::{
     summary::{Load, Summary},
 };
 
-use super::overview::{LoadOverview, Mark, MarkKind, average, measure_union, select, to_time};
+use super::overview::{ChartMark, LoadOverview, MarkKind, average, measure_union, select, to_time};
 use crate::{screens::layout::wrap, time};
 
 const ROWS: usize = 6;
@@ -139,7 +139,7 @@ fn draw_times(bars: &[Bar<'_>], bar_width: usize, now: &Zoned) -> String {
 }
 
 /// Where marks share a column, the gravest shows.
-fn draw_marks(marks: &[Mark], locate: impl Fn(i64) -> usize) -> Option<String> {
+fn draw_marks(marks: &[ChartMark], locate: impl Fn(i64) -> usize) -> Option<String> {
     let at = |column: usize| marks.iter().filter(|mark| locate(mark.at_ms) == column).map(|mark| mark.kind).max();
     let signs = (0..=locate(marks.last()?.at_ms)).map(|column| at(column).map_or(' ', sign_of));
     Some(std::iter::repeat_n(' ', MARGIN).chain(signs).collect())

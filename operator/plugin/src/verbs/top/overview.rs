@@ -95,7 +95,7 @@ pub(super) enum MarkKind {
     Failover,
 }
 
-pub(super) struct Mark {
+pub(super) struct ChartMark {
     pub at_ms: i64,
     pub kind: MarkKind,
     pub text: String,
@@ -110,7 +110,7 @@ pub(super) struct LoadOverview<'a> {
     pub total: Summary,
     /// For how long at least one instance was watched in the focus.
     pub watched_ms: u64,
-    pub marks: Vec<Mark>,
+    pub marks: Vec<ChartMark>,
     /// A sentence for each part that is missing.
     pub notes: Vec<String>,
 }
@@ -186,7 +186,7 @@ impl<'a> LoadOverview<'a> {
             });
             facts::add_to_json(instance, entry)
         };
-        let mark = |mark: &Mark| json!({"at": to_time(mark.at_ms), "kind": format!("{:?}", mark.kind).to_lowercase(), "message": mark.text});
+        let mark = |mark: &ChartMark| json!({"at": to_time(mark.at_ms), "kind": format!("{:?}", mark.kind).to_lowercase(), "message": mark.text});
         let cause = self.find_cause().map(|finding| {
             let message = conclusion::describe(&finding, self, style);
             json!({"kind": finding.cause.kind(), "pod": finding.pod, "from": to_time(finding.from_ms), "to": to_time(finding.to_ms), "message": message, "next": advice::advise(&finding.cause)})
@@ -289,16 +289,16 @@ pub(super) fn measure_union<'a>(records: impl Iterator<Item = &'a Record>) -> u6
     ms
 }
 
-fn list_marks(cluster: &Cluster, instances: &[InstanceLoad], period: Period) -> Vec<Mark> {
+fn list_marks(cluster: &Cluster, instances: &[InstanceLoad], period: Period) -> Vec<ChartMark> {
     let Some((from_ms, to_ms)) = period.bounds() else { return Vec::new() };
     let moves = failovers::list_all(cluster).filter_map(|failover| {
         let (kind, word) =
             if failover.is_planned { (MarkKind::Switchover, "switchover") } else { (MarkKind::Failover, "failover") };
         let text = format!("{word} from {} to {}", failover.record.from, failover.record.to);
-        Some(Mark { at_ms: failover.record.at.time()?.as_millisecond(), kind, text })
+        Some(ChartMark { at_ms: failover.record.at.time()?.as_millisecond(), kind, text })
     });
     let starts = instances.iter().flat_map(|instance| {
-        let mark = |record: &Record| Mark {
+        let mark = |record: &Record| ChartMark {
             at_ms: record.from_ms,
             kind: MarkKind::Start,
             text: format!("PostgreSQL started on {}", instance.pod),

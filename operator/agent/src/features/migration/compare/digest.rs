@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use crate::{
     features::migration::servers::{
+        barrier,
         link::Link,
-        mark,
         table::{Table, render_hash},
     },
     postgres::sql::{Session, SqlError},
@@ -13,7 +13,7 @@ use crate::{
 
 /// How long the table's writers may wait for the lock to be granted, and then for the follower, in each attempt.
 const HOLDS: [Duration; 3] = [Duration::from_millis(100), Duration::from_millis(200), Duration::from_millis(400)];
-/// A follower that needs longer for a mark has a backlog.
+/// A follower that needs longer for a barrier has a backlog.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How many rows a table has, and the sum of their hashes.
@@ -44,7 +44,7 @@ pub(crate) async fn read_aligned(
     tables: [&Table<'_>; 2],
 ) -> Result<Option<[Digest; 2]>, SqlError> {
     for hold in HOLDS {
-        if !mark::pass(admin, &[&link.leading_database], CATCH_UP_TIMEOUT).await? {
+        if !barrier::pass(admin, &[&link.leading_database], CATCH_UP_TIMEOUT).await? {
             break;
         }
         let digests = match align(admin, link, tables, hold).await {
@@ -74,7 +74,7 @@ async fn align(
          LOCK ONLY {name} IN SHARE MODE; SELECT"
     );
     leader.session.execute(&lock).await?;
-    let has_arrived = mark::pass(admin, &[&link.leading_database], hold).await?;
+    let has_arrived = barrier::pass(admin, &[&link.leading_database], hold).await?;
     follower.session.execute("SELECT").await?;
     leader.session.execute("ROLLBACK TO brief").await?;
     Ok(has_arrived)

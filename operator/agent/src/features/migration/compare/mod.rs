@@ -11,7 +11,7 @@ use std::{
 
 use pgherd_core::{
     moving::{databases::Moving, definitions::describe_unequal},
-    postgres::comparison::{ComparedTable, ComparisonLine, Verdict},
+    postgres::comparison::{ComparedTable, ComparisonLine, TableVerdict},
 };
 use serde_json::json;
 
@@ -88,13 +88,13 @@ pub async fn compare(
             })?;
             let (result, message) = match (there.get(*name), own.get(*name)) {
                 (Some(there), Some(own)) if there.columns != own.columns => {
-                    (Verdict::Differs, "its columns differ".to_owned())
+                    (TableVerdict::Differs, "its columns differ".to_owned())
                 }
                 (Some(there), Some(own)) => {
                     compare_table(&link, if we_lead { [own, there] } else { [there, own] }).await?
                 }
-                (None, _) => (Verdict::Differs, "the source lacks it".to_owned()),
-                (_, None) => (Verdict::Differs, "this cluster lacks it".to_owned()),
+                (None, _) => (TableVerdict::Differs, "the source lacks it".to_owned()),
+                (_, None) => (TableVerdict::Differs, "this cluster lacks it".to_owned()),
             };
             tell(ComparisonLine::Table(ComparedTable { database, table, result, message }))?;
         }

@@ -2,7 +2,7 @@
 
 use std::{fmt::Display, time::Duration};
 
-use pgherd_core::postgres::comparison::{Comparison, Group, Groups, Selection, Verdict};
+use pgherd_core::postgres::comparison::{Comparison, Group, Groups, Selection, TableVerdict};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -26,21 +26,24 @@ const HAS_CAUGHT_UP: &str = "confirmed_flush_lsn >= position OR confirmed_flush_
     AND clock_timestamp() > since + 3 * current_setting('wal_writer_delay')::interval + '1s'";
 
 /// The tables are that of the leader, and that of the follower. Returns the verdict with a sentence.
-pub(crate) async fn compare_table(link: &Link, tables: [&Table<'_>; 2]) -> Result<(Verdict, String), MigrationError> {
+pub(crate) async fn compare_table(
+    link: &Link,
+    tables: [&Table<'_>; 2],
+) -> Result<(TableVerdict, String), MigrationError> {
     let (mut comparison, mut counts) = (Comparison::default(), None);
     loop {
         let read = read_both(tables, &comparison, link.encoding).await;
         link.roll_back().await?;
         let groups = match read {
             Err(MigrationError::Sql(error)) if error.answer().is_some() => {
-                return Ok((Verdict::Unchecked, error.answer().unwrap_or_default().to_owned()));
+                return Ok((TableVerdict::Unchecked, error.answer().unwrap_or_default().to_owned()));
             }
             read => read?,
         };
         let [led, followed] = *counts
             .get_or_insert_with(|| groups.each_ref().map(|side| side.values().map(|group| group.rows).sum::<i64>()));
         match comparison.add_round(&groups[0], &groups[1]) {
-            Some(Verdict::Differs) => return Ok((Verdict::Differs, describe_counts(link, [led, followed]))),
+            Some(TableVerdict::Differs) => return Ok((TableVerdict::Differs, describe_counts(link, [led, followed]))),
             Some(verdict) => return Ok((verdict, format!("rows: {led}"))),
             None => {}
         }

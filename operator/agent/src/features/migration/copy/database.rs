@@ -4,7 +4,7 @@
 use pgherd_core::postgres::quote::quote_identifier;
 
 use crate::{
-    features::migration::servers::objects::{Stage, observe_stage},
+    features::migration::servers::objects::{PublicationStage, observe_stage},
     postgres::sql::{Session, SqlError},
 };
 
@@ -67,5 +67,5 @@ pub(crate) async fn has_own_tables(session: &Session) -> Result<bool, SqlError> 
     let sql = "SELECT count(*) + (SELECT count(*) FROM pg_largeobject_metadata) FROM pg_class WHERE relkind IN ('r', 'p', 'v', 'm', 'S') AND oid >= 16384 \
                AND NOT EXISTS (SELECT FROM pg_depend d WHERE d.classid = 'pg_class'::regclass AND d.objid = pg_class.oid AND d.deptype = 'e')";
     let tables: i64 = session.one(sql, &[]).await?.get(0);
-    Ok(tables > 0 && observe_stage(session).await? != Stage::Published)
+    Ok(tables > 0 && observe_stage(session).await? != PublicationStage::Published)
 }

@@ -24,7 +24,7 @@ use super::{
     preflight::{blockers::refuse_blockers, definitions::Depth},
     schema::{Ending, copy_schema},
     servers::{
-        objects::{self, Stage, observe_stage},
+        objects::{self, PublicationStage, observe_stage},
         plan::Plan,
         subscription::{has_subscription, subscribe},
     },
@@ -34,7 +34,7 @@ use crate::{
     postgres::sql::{Session, SqlError},
     state::{
         agent::Agent,
-        migration::{MigrationMemory, Remembered, Verdict},
+        migration::{AttemptVerdict, MigrationMemory, Remembered},
     },
 };
 
@@ -102,14 +102,14 @@ async fn copy_waiting(
     plan: &Plan<'_>,
     admin: &Session,
     waiting: &[&Moving],
-    trial: &mut Option<Remembered<Verdict>>,
+    trial: &mut Option<Remembered<AttemptVerdict>>,
 ) -> Result<(), MigrationError> {
     let question = plan.name_question();
     let known = trial.as_ref().and_then(|known| known.recall(&question)).cloned();
-    if let Some(Verdict::Fails(why)) = known {
+    if let Some(AttemptVerdict::Fails(why)) = known {
         return Err(MigrationError::Refused(why));
     }
-    let has_failed = trial.take().is_some_and(|known| known.answer != Verdict::Works);
+    let has_failed = trial.take().is_some_and(|known| known.answer != AttemptVerdict::Works);
     refuse_blockers(plan, waiting).await?;
     // The next steps can take minutes, and the status must not show a corrected blocker meanwhile.
     if plan.request.was_refused && !has_failed && known.is_none() {
@@ -120,7 +120,7 @@ async fn copy_waiting(
         if known.is_none() {
             try_all(activity, plan, admin, waiting).await?;
             if plan.request.was_refused {
-                *trial = Some(Remembered::new(question.clone(), Verdict::Works, SHORTEST_REST));
+                *trial = Some(Remembered::new(question.clone(), AttemptVerdict::Works, SHORTEST_REST));
                 return Err(MigrationError::Waits("the schemas can be loaded now, and are copied".to_owned()));
             }
         }
@@ -139,7 +139,7 @@ async fn copy_waiting(
     }
     let why = format!("{}. pgherd tries again after a rest of up to ten minutes", describe_chain(&error));
     let rest = (began.elapsed() * REST_FACTOR).clamp(SHORTEST_REST, LONGEST_REST);
-    *trial = Some(Remembered::new(question, Verdict::Fails(why.clone()), rest));
+    *trial = Some(Remembered::new(question, AttemptVerdict::Fails(why.clone()), rest));
     Err(MigrationError::Refused(why))
 }
 
@@ -156,7 +156,9 @@ async fn try_all(
         objects::begin(&connect_here(plan.layout, &database.here, COPY_TIMEOUT).await?, &database.there).await?;
     }
     for database in waiting {
-        if observe_stage(&connect_here(plan.layout, &database.here, COPY_TIMEOUT).await?).await? != Stage::Published {
+        if observe_stage(&connect_here(plan.layout, &database.here, COPY_TIMEOUT).await?).await?
+            != PublicationStage::Published
+        {
             activity.announce(database, "being loaded on trial");
             let theirs = plan.source.connect(&database.there, COPY_TIMEOUT).await?;
             copy_properties(plan, admin, database).await?;
@@ -178,7 +180,7 @@ async fn copy(agent: &Agent, plan: &Plan<'_>, admin: &Session, database: &Moving
     let Moving { there, here } = database;
     let (theirs, ours) =
         (plan.source.connect(there, COPY_TIMEOUT).await?, connect_here(plan.layout, here, COPY_TIMEOUT).await?);
-    if observe_stage(&ours).await? != Stage::Published {
+    if observe_stage(&ours).await? != PublicationStage::Published {
         copy_properties(plan, admin, database).await?;
         objects::publish(&theirs, there, true).await?;
         let load = async {
@@ -227,7 +229,7 @@ async fn make_database(
         });
     }
     let inside = connect_here(layout, database, COPY_TIMEOUT).await?;
-    if observe_stage(&inside).await? == Stage::Published {
+    if observe_stage(&inside).await? == PublicationStage::Published {
         return Ok(());
     }
     objects::begin(&inside, &moving.there).await?;
@@ -245,5 +247,5 @@ async fn has_come_over(ours: &Session) -> Result<bool, SqlError> {
         return Ok(true);
     }
     let marks = "SELECT EXISTS (SELECT FROM pgherd_migration.mark)";
-    Ok(observe_stage(ours).await? == Stage::Published && ours.one(marks, &[]).await?.get(0))
+    Ok(observe_stage(ours).await? == PublicationStage::Published && ours.one(marks, &[]).await?.get(0))
 }

@@ -12,8 +12,8 @@ use crate::{
         copy::views,
         final_sync::{self, Choice, Occasion, sequences},
         servers::{
+            barrier,
             link::{Link, READ_TIMEOUT},
-            mark,
             pair::Pair,
         },
     },
@@ -116,7 +116,7 @@ impl Work {
         // The rows that the source's refresh has read must be here first. A follower that is stuck blocks the cutover anyway.
         let active = "SELECT FROM pg_replication_slots WHERE active AND database = $1::text AND slot_name ~ '^pgherd_migration_'";
         if !self.admin.query(active, &[&link.leading_database]).await?.is_empty()
-            && !mark::pass(&self.admin, &[&link.leading_database], CATCH_UP_TIMEOUT).await?
+            && !barrier::pass(&self.admin, &[&link.leading_database], CATCH_UP_TIMEOUT).await?
         {
             return Err(MigrationError::Waits("this cluster does not catch up".to_owned()));
         }

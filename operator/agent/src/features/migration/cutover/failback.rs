@@ -20,7 +20,7 @@ use crate::{
         remote::{AccessError, BINDING, list_hosts, render_hosts},
         sql::{Session, SqlError},
     },
-    state::migration::{Remembered, Verdict},
+    state::migration::{AttemptVerdict, Remembered},
 };
 
 /// An attempt that works leaves dead rows in the source's catalogs, so it is seldom repeated.
@@ -85,7 +85,7 @@ impl FailbackLogin {
     }
 
     /// Lets the source subscribe in a transaction that is rolled back. That needs no slot.
-    async fn try_out(&self, plan: &Plan<'_>, ours: &Side) -> Result<Verdict, SqlError> {
+    async fn try_out(&self, plan: &Plan<'_>, ours: &Side) -> Result<AttemptVerdict, SqlError> {
         self.admit(ours).await?;
         for database in &plan.databases {
             let source = plan.source.connect(&database.there, TIMEOUT).await?;
@@ -98,10 +98,10 @@ impl FailbackLogin {
             // A subscription ignores `connect_timeout`.
             let attempt = format!("BEGIN; SET LOCAL statement_timeout = '5s'; {probe}; ROLLBACK");
             if let Err(error) = execute_with_password(&source, &attempt).await {
-                return error.answer().map(|why| Verdict::Fails(why.to_owned())).ok_or(error);
+                return error.answer().map(|why| AttemptVerdict::Fails(why.to_owned())).ok_or(error);
             }
         }
-        Ok(Verdict::Works)
+        Ok(AttemptVerdict::Works)
     }
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn is_wanted(plan: &Plan<'_>) -> bool {
 pub(crate) async fn find_blocker(
     plan: &Plan<'_>,
     ours: &Side,
-    memory: &mut Option<Remembered<Verdict>>,
+    memory: &mut Option<Remembered<AttemptVerdict>>,
 ) -> Result<Option<String>, MigrationError> {
     if !is_wanted(plan) {
         let sentence = "the move will be final, because the source follows this cluster afterwards only with spec.migration.wayBack";
@@ -125,11 +125,11 @@ pub(crate) async fn find_blocker(
         Some(verdict) => verdict.clone(),
         None => {
             let verdict = FailbackLogin::new(plan)?.try_out(plan, ours).await?;
-            let lasts = if verdict == Verdict::Works { TRUSTED_FOR } else { RETRY_AFTER };
+            let lasts = if verdict == AttemptVerdict::Works { TRUSTED_FOR } else { RETRY_AFTER };
             memory.insert(Remembered::new(question, verdict, lasts)).answer.clone()
         }
     };
-    let Verdict::Fails(why) = verdict else { return Ok(None) };
+    let AttemptVerdict::Fails(why) = verdict else { return Ok(None) };
     Ok(Some(format!(
         "there would be no failback, because the source can't subscribe to this cluster (give it an address in spec.migration.wayBack \
          that it reaches): {why}"

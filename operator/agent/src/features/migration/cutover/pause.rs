@@ -16,8 +16,8 @@ use crate::{
         preflight::writers::refuse_clients,
         proof::{self, Standing},
         servers::{
+            barrier,
             journal::{Attempt, CutoverRequest, FinalSyncRecord, Forced, Journal},
-            mark,
             objects::count_marks,
             pair::Pair,
             statements::END_CLIENTS,
@@ -147,7 +147,7 @@ async fn pass_on(
         proof::confirm(pair, terms.standing, &prepared.links, &terms.proofs).await?;
     }
     drop(prepared);
-    // A superuser that has connected since the last look could have written behind the mark.
+    // A superuser that has connected since the last look could have written behind the barrier.
     refuse_clients(from, &pair.plan.options().accepted_superusers).await?;
     let mut slots = Vec::new();
     for (_, session) in &to.databases {
@@ -197,7 +197,7 @@ async fn catch_up(pair: Pair<'_>) -> Result<(), MigrationError> {
     if !from.are_slots_read().await? {
         return Err(MigrationError::Interrupted("the last changes were not received"));
     }
-    match mark::pass(&from.admin, &from.names(), TIMEOUT).await? {
+    match barrier::pass(&from.admin, &from.names(), TIMEOUT).await? {
         true => Ok(()),
         false => Err(MigrationError::Refused("the other server did not catch up while clients waited".to_owned())),
     }

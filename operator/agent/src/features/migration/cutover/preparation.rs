@@ -13,8 +13,8 @@ use crate::{
         preflight::writers::refuse_clients,
         proof,
         servers::{
+            barrier,
             link::Link,
-            mark,
             pair::Pair,
             side::Side,
             statements::WRITERS,
@@ -26,10 +26,10 @@ use crate::{
 
 /// A transaction that stays open for this long would keep clients waiting.
 const LONG: Duration = Duration::from_secs(2);
-/// A mark that arrives within this time shows that the follower has no backlog.
+/// A barrier that arrives within this time shows that the follower has no backlog.
 const QUICK: Duration = Duration::from_millis(200);
-/// On servers that are always slower than that, the cutover goes on after so many marks.
-const MARKS: usize = 10;
+/// On servers that are always slower than that, the cutover goes on after so many barriers.
+const BARRIERS: usize = 10;
 
 /// What the pause needs.
 pub(super) struct Prepared {
@@ -76,11 +76,11 @@ pub(super) async fn prepare(pair: Pair<'_>, terms: &Terms<'_>) -> Result<Prepare
     Ok(prepared)
 }
 
-/// Right after the first copy, the follower and its replicas need seconds for a mark.
+/// Right after the first copy, the follower and its replicas need seconds for a barrier.
 async fn outwait_backlog(from: &Side) -> Result<(), MigrationError> {
-    for _ in 0..MARKS {
+    for _ in 0..BARRIERS {
         let began = Instant::now();
-        if !mark::pass(&from.admin, &from.names(), TIMEOUT).await? {
+        if !barrier::pass(&from.admin, &from.names(), TIMEOUT).await? {
             return Err(MigrationError::Waits(
                 "writes can't move yet: the other server is still catching up".to_owned(),
             ));

@@ -23,7 +23,7 @@ use crate::{
     postgres::sql::SqlError,
     state::migration::{
         Inheritance, Job, ProofMemory, Remembered,
-        proofs::{Baseline, Outcome, Proofs, TableName, Tally},
+        proofs::{Baseline, ComparisonOutcome, Proofs, TableName, Tally},
     },
 };
 
@@ -202,7 +202,7 @@ pub(super) async fn confirm(
     let Some(table) = reading::find_differing(links, &busy).await? else { return Ok(()) };
     let (why, stamp) =
         (format!("{} differs", name_table(&table)), standing.baseline.tables.get(&table).cloned().unwrap_or_default());
-    proofs.note(table, stamp, Outcome::Differs("in the pause of the last move".to_owned()), Duration::ZERO);
+    proofs.note(table, stamp, ComparisonOutcome::Differs("in the pause of the last move".to_owned()), Duration::ZERO);
     Err(MigrationError::Refused(why))
 }
 

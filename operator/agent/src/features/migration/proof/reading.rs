@@ -1,6 +1,6 @@
 //! Compares tables for the proof, one at a time.
 
-use pgherd_core::postgres::comparison::Verdict;
+use pgherd_core::postgres::comparison::TableVerdict;
 use tokio::time::Instant;
 
 use crate::{
@@ -16,7 +16,7 @@ use crate::{
         },
     },
     postgres::sql::Session,
-    state::migration::proofs::{Outcome, Proofs, Stamp, TableName},
+    state::migration::proofs::{ComparisonOutcome, Proofs, Stamp, TableName},
 };
 
 /// It runs beside the operator's calls, while clients write. `admin` is a further session with the leader.
@@ -36,7 +36,7 @@ pub(super) async fn prove_all(
             let began = Instant::now();
             let outcome = match prove(&admin, link, tables.into()).await {
                 Err(MigrationError::Sql(error)) if error.refusal().is_some() => {
-                    Outcome::Unfit(error.refusal().unwrap_or_default().to_owned())
+                    ComparisonOutcome::Unfit(error.refusal().unwrap_or_default().to_owned())
                 }
                 outcome => outcome?,
             };
@@ -46,23 +46,23 @@ pub(super) async fn prove_all(
     Ok(())
 }
 
-async fn prove(admin: &Session, link: &Link, tables: [&Table<'_>; 2]) -> Result<Outcome, MigrationError> {
+async fn prove(admin: &Session, link: &Link, tables: [&Table<'_>; 2]) -> Result<ComparisonOutcome, MigrationError> {
     if tables[0].columns != tables[1].columns {
-        return Ok(Outcome::Unfit("its columns differ".to_owned()));
+        return Ok(ComparisonOutcome::Unfit("its columns differ".to_owned()));
     }
     let began = Instant::now();
     if are_equal(link, tables).await? {
-        return Ok(Outcome::Equal);
+        return Ok(ComparisonOutcome::Equal);
     }
     let reading = began.elapsed();
     Ok(match read_aligned(admin, link, tables).await? {
-        Some([led, followed]) if led == followed => Outcome::Equal,
-        Some([led, followed]) => Outcome::Differs(describe_counts(link, [led.rows, followed.rows])),
+        Some([led, followed]) if led == followed => ComparisonOutcome::Equal,
+        Some([led, followed]) => ComparisonOutcome::Differs(describe_counts(link, [led.rows, followed.rows])),
         None => match compare_table(link, tables).await? {
-            (Verdict::Equal, _) => Outcome::Equal,
-            (Verdict::Differs, how) => Outcome::Differs(how),
-            (Verdict::Unchecked, why) => Outcome::Unfit(why),
-            (Verdict::Changing, _) => Outcome::Busy(reading),
+            (TableVerdict::Equal, _) => ComparisonOutcome::Equal,
+            (TableVerdict::Differs, how) => ComparisonOutcome::Differs(how),
+            (TableVerdict::Unchecked, why) => ComparisonOutcome::Unfit(why),
+            (TableVerdict::Changing, _) => ComparisonOutcome::Busy(reading),
         },
     })
 }

@@ -13,7 +13,7 @@ use pgherd_core::{
 };
 use pgherd_loader::{
     describe_answer,
-    schema::{self, Definition, Encoding, FACTS, Facts, Object, Stage, parse_objects},
+    schema::{self, CreationStage, Definition, Encoding, FACTS, Facts, Object, parse_objects},
 };
 
 use self::left_out::LeftOut;
@@ -56,14 +56,14 @@ pub(super) async fn copy_schema(
     let extensions = theirs.list(&format!("SELECT name FROM ({EXTENSIONS}) it WHERE {IS_EXTENSION_LEFT_OUT}")).await?;
     let left_out = LeftOut { extensions, is_hosted: plan.source.is_hosted() };
     let order = schema::Plan::new(&objects, &facts);
-    let build = |stage: Stage| {
+    let build = |stage: CreationStage| {
         let due = objects.iter().filter(|object| object.stage == stage && !left_out.skips(object, &order));
         Vec::from_iter(
             due.map(|object| adapt(order.build_definition(object), left_out.soften(object, &order, &encoding))),
         )
     };
-    let definitions = [Stage::BeforeRows, Stage::AfterRows, Stage::Grants].map(build).concat();
-    let event_triggers: String = build(Stage::Last).iter().map(Definition::render_alone).collect();
+    let definitions = [CreationStage::BeforeRows, CreationStage::AfterRows, CreationStage::Grants].map(build).concat();
+    let event_triggers: String = build(CreationStage::Last).iter().map(Definition::render_alone).collect();
 
     let (sandbox, [first, last]) =
         (name_sandbox(), plan.former_role.as_deref().map(render_exchange).unwrap_or_default());

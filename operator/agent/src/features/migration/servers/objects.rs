@@ -33,24 +33,24 @@ const CREATE_SCHEMA: &str = "CREATE SCHEMA pgherd_migration; DO $$ BEGIN EXECUTE
 
 /// How much of it a database has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
+pub(crate) enum PublicationStage {
     Untouched,
     /// It has only the schema. That tells the end of a migration which databases it has to clean, here and on the other server.
     Begun,
     Published,
 }
 
-pub(crate) async fn observe_stage(session: &Session) -> Result<Stage, SqlError> {
+pub(crate) async fn observe_stage(session: &Session) -> Result<PublicationStage, SqlError> {
     Ok(match session.query(&OBSERVE.replace(":trusted", TRUSTED), &[]).await?.first().map(|row| row.get(0)) {
-        None => Stage::Untouched,
-        Some(false) => Stage::Begun,
-        Some(true) => Stage::Published,
+        None => PublicationStage::Untouched,
+        Some(false) => PublicationStage::Begun,
+        Some(true) => PublicationStage::Published,
     })
 }
 
 /// `source_name` is the database's name on the source.
 pub(crate) async fn begin(session: &Session, source_name: &str) -> Result<(), SqlError> {
-    if observe_stage(session).await? == Stage::Untouched {
+    if observe_stage(session).await? == PublicationStage::Untouched {
         session.execute(&render_schema(source_name)).await
     } else {
         Ok(())
@@ -72,9 +72,9 @@ pub(crate) async fn observe_source_name(own: &Session) -> Result<String, SqlErro
 /// Installs all of it in one transaction, unless it is there.
 pub(crate) async fn publish(session: &Session, source_name: &str, is_source: bool) -> Result<(), SqlError> {
     let remove = match observe_stage(session).await? {
-        Stage::Published => return Ok(()),
-        Stage::Begun => "DROP SCHEMA pgherd_migration CASCADE",
-        Stage::Untouched => "",
+        PublicationStage::Published => return Ok(()),
+        PublicationStage::Begun => "DROP SCHEMA pgherd_migration CASCADE",
+        PublicationStage::Untouched => "",
     };
     let mut tables = session.list(&format!("SELECT format('ONLY %I.%I', n.nspname, c.relname) {TABLES}")).await?;
     // Another subscriber of the source must not find the table in its publication.
@@ -92,7 +92,7 @@ pub(crate) async fn publish(session: &Session, source_name: &str, is_source: boo
 /// Records that each database of this cluster has come over, which its subscription no longer tells once it leads.
 pub(crate) async fn note_arrival(ours: &Side) -> Result<(), SqlError> {
     for (_, session) in &ours.databases {
-        if observe_stage(session).await? == Stage::Published {
+        if observe_stage(session).await? == PublicationStage::Published {
             session.execute("INSERT INTO pgherd_migration.mark SELECT 0, -1 WHERE NOT EXISTS (SELECT FROM pgherd_migration.mark)").await?;
         }
     }
@@ -110,9 +110,9 @@ pub(crate) async fn count_marks(ours: &Side) -> Result<i64, SqlError> {
 /// Gives the database its own schema back, and removes all of it. The statements of `more` are part of the last transaction.
 pub(crate) async fn clear(session: &Session, more: &str) -> Result<(), SqlError> {
     let publication = match observe_stage(session).await? {
-        Stage::Untouched => return Ok(()),
-        Stage::Begun => "",
-        Stage::Published => "DROP PUBLICATION pgherd_migration",
+        PublicationStage::Untouched => return Ok(()),
+        PublicationStage::Begun => "",
+        PublicationStage::Published => "DROP PUBLICATION pgherd_migration",
     };
     follower_writes::stop_watching(session).await?;
     resume(session).await?;

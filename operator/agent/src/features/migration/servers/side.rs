@@ -4,7 +4,7 @@ use pgherd_core::postgres::quote::quote_identifier;
 
 use super::{
     access::Access,
-    objects::{Stage, observe_stage},
+    objects::{PublicationStage, observe_stage},
     statements::{FOLLOWED, LAST_LIMIT},
     subscription::has_subscription,
 };
@@ -147,7 +147,7 @@ impl Side {
 
 /// How many connections the session's database takes while it is open.
 pub(crate) async fn last_limit(session: &Session) -> Result<i32, SqlError> {
-    if observe_stage(session).await? != Stage::Published {
+    if observe_stage(session).await? != PublicationStage::Published {
         return Ok(-1);
     }
     Ok(session.one(&format!("SELECT {LAST_LIMIT}"), &[]).await?.get(0))

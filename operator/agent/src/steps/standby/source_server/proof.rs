@@ -3,7 +3,7 @@
 use std::{io, time::Duration};
 
 use pgherd_core::{
-    agent_api::{FollowerStage, Verdict},
+    agent_api::{FollowerStage, PromotionVerdict},
     cluster::standby::shutdown_proof::{judge_hosts, judge_wal},
     postgres::shutdown::Shutdown,
 };
@@ -25,13 +25,13 @@ pub(in crate::steps::standby) async fn judge_shutdown(
     followed: &Followed,
     watch: &mut SourceWatch,
     stop: &Shutdown,
-) -> Result<Verdict, StepError> {
+) -> Result<PromotionVerdict, StepError> {
     let own = match followed.stage {
         FollowerStage::Following => judge_data(agent, followed, stop).await?,
-        _ if followed.shutdown.as_ref() == Some(stop) => Verdict::Met,
-        _ => Verdict::Pending("its data has left the source's history before that stop".to_owned()),
+        _ if followed.shutdown.as_ref() == Some(stop) => PromotionVerdict::Met,
+        _ => PromotionVerdict::Pending("its data has left the source's history before that stop".to_owned()),
     };
-    if own != Verdict::Met {
+    if own != PromotionVerdict::Met {
         return Ok(own);
     }
     if let Some((_, verdict)) = watch.hosts.as_ref().filter(|(at, _)| at.elapsed() < ANSWERS_HOLD) {
@@ -39,12 +39,12 @@ pub(in crate::steps::standby) async fn judge_shutdown(
     }
     let verdict = match read_server(agent) {
         Ok(server) => judge_hosts(&followed.reached, &server.observe_hosts().await),
-        Err(error) => Verdict::Pending(format!("the source's hosts can't be asked, because {error}")),
+        Err(error) => PromotionVerdict::Pending(format!("the source's hosts can't be asked, because {error}")),
     };
     Ok(watch.hosts.insert((Instant::now(), verdict)).1.clone())
 }
 
-async fn judge_data(agent: &Agent, followed: &Followed, stop: &Shutdown) -> Result<Verdict, StepError> {
+async fn judge_data(agent: &Agent, followed: &Followed, stop: &Shutdown) -> Result<PromotionVerdict, StepError> {
     let (pgdata, wanted) = (agent.layout.pgdata.clone(), stop.clone());
     let read = move || {
         observe_shutdown_end(&pgdata, &wanted, observe_segment_bytes(&pgdata).ok_or(io::ErrorKind::InvalidData)?)
@@ -54,10 +54,13 @@ async fn judge_data(agent: &Agent, followed: &Followed, stop: &Shutdown) -> Resu
         end.map_err(|source| StepError::Files { action: "read", path: agent.layout.pgdata.join("pg_wal"), source })?;
     let readiness = agent.board.status().follower.and_then(|follower| follower.readiness);
     Ok(match (judge_wal(stop, &followed.system_id, &followed.reached, end), readiness) {
-        (Verdict::Met, None) => Verdict::Pending("the standby checks what its promotion would break".to_owned()),
-        (Verdict::Met, Some(found)) if !found.blockers.is_empty() => {
-            Verdict::Refused(format!("the standby is not ready to take over: {}", found.blockers.join(". Also, ")))
+        (PromotionVerdict::Met, None) => {
+            PromotionVerdict::Pending("the standby checks what its promotion would break".to_owned())
         }
+        (PromotionVerdict::Met, Some(found)) if !found.blockers.is_empty() => PromotionVerdict::Refused(format!(
+            "the standby is not ready to take over: {}",
+            found.blockers.join(". Also, ")
+        )),
         (verdict, _) => verdict,
     })
 }

@@ -9,7 +9,7 @@ use pgherd_backup::{
     wal::find_origin,
 };
 use pgherd_core::{
-    cluster::standby::stream::{Marks, VOTERS_SETTING, VoterSlots, find_confirmed, plan_stretches},
+    cluster::standby::stream::{SourcePositions, VOTERS_SETTING, VoterSlots, find_confirmed, plan_stretches},
     postgres::lsn::Lsn,
 };
 use tokio::time::{sleep, timeout};
@@ -131,10 +131,10 @@ impl Source<'_> {
     /// Passes on the WAL that the source's voters have, and notes how far the stream is behind.
     async fn confirm(&self, mut client: ReplicationClient) -> Result<Infallible, StreamError> {
         let (agent, shared) = (self.agent, &self.agent.source_stream);
-        let mut marks = Marks::default();
+        let mut positions = SourcePositions::default();
         loop {
             let asked_at = Timestamp::now();
-            marks.note(asked_at, self.ask(client.identify_system()).await?.lsn);
+            positions.note(asked_at, self.ask(client.identify_system()).await?.lsn);
             let confirmed = self.observe_confirmed(&mut client).await?;
             if is_promotion_running(agent) {
                 return Err(StreamError::Promotion);
@@ -145,7 +145,7 @@ impl Source<'_> {
                 _ => (Lsn::ZERO, false),
             };
             let replayed = agent.server.sample().map_or(Lsn::ZERO, |sample| sample.replayed);
-            if let Some(time) = marks.pass(received.max(replayed)) {
+            if let Some(time) = positions.pass(received.max(replayed)) {
                 shared.level_at.send_replace(Some(time));
             }
             self.show(shared.level_at.borrow().is_some_and(|time| asked_at.duration_since(time) < LEVEL_WITHIN));

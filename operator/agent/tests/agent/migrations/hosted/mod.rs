@@ -4,7 +4,7 @@ mod realistic;
 mod services;
 mod vendor;
 
-use pgherd_core::postgres::comparison::Verdict;
+use pgherd_core::postgres::comparison::TableVerdict;
 use pgherd_test_kit::postgres::major_version;
 
 use self::vendor::{MOVER, Vendor};
@@ -76,7 +76,7 @@ async fn all_missing_rights_are_named_at_once_and_running_the_statements_is_enou
         assert!(named.contains(part), "{part} is not in {named}");
     }
     assert_eq!(comparison::list_objects(&own).await, ["rdsadmin (not readable)"]);
-    assert_eq!(comparison::list_tables(&own, &[Verdict::Equal]).await, ["public.contact", "public.orders"]);
+    assert_eq!(comparison::list_tables(&own, &[TableVerdict::Equal]).await, ["public.contact", "public.orders"]);
 
     source.sql("shop", "REVOKE pg_monitor FROM mover");
     await_failure(&own, &source.request(&own, MigrationGoal::Here), "run: GRANT pg_monitor TO mover;").await;

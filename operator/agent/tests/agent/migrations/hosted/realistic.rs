@@ -28,7 +28,7 @@ async fn the_realistic_fixture_moves_in_under_a_writer() {
         acknowledged
     };
     let cut_over = async {
-        assert_eq!(comparison::list_tables(&own, &[Verdict::Differs, Verdict::Unchecked]).await, [""; 0]);
+        assert_eq!(comparison::list_tables(&own, &[TableVerdict::Differs, TableVerdict::Unchecked]).await, [""; 0]);
         let expected = ["event trigger announce_schema (only on the source)", "postgres", "rdsadmin (not readable)"];
         assert_eq!(comparison::list_objects(&own).await, expected);
         own.app.execute("ALTER ROLE shop PASSWORD 'shop'; ALTER ROLE analyst PASSWORD 'analyst'").await.unwrap();

@@ -63,7 +63,7 @@ async fn a_supabase_project_moves_with_its_users_once_its_services_can_log_in() 
         [source.log_in("supabase_auth_admin", "postgres").await, source.log_in("authenticator", "postgres").await];
     arrive(&own, &request, MigrationPhase::Following).await;
     services[0].execute("INSERT INTO users (email) VALUES ('eve')").await.unwrap();
-    assert_eq!(comparison::list_tables(&own, &[Verdict::Differs, Verdict::Unchecked]).await, [""; 0]);
+    assert_eq!(comparison::list_tables(&own, &[TableVerdict::Differs, TableVerdict::Unchecked]).await, [""; 0]);
     let mut roles = vec![with_password("supabase_auth_admin"), with_password("authenticator")];
     declare(&own, &mut request, roles.clone()).await;
     request.goal = MigrationGoal::Here;

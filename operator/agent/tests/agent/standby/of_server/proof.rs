@@ -3,7 +3,7 @@
 use std::{fs, process::Command};
 
 use pgherd_core::{
-    agent_api::{FollowerStage, InstanceStatus, Phase, PromotionTarget, TroubleKind, Verdict},
+    agent_api::{FollowerStage, InstanceStatus, Phase, PromotionTarget, PromotionVerdict, TroubleKind},
     cluster::{register::Register, standby::choice::register_given_up},
     postgres::{shutdown::Shutdown, timeline::TimelineId},
 };
@@ -15,7 +15,7 @@ use crate::{
 };
 
 async fn wait_refusal(instance: &Instance, words: &str) {
-    wait_verdict(instance, |verdict| matches!(verdict, Verdict::Refused(why) if why.contains(words))).await;
+    wait_verdict(instance, |verdict| matches!(verdict, PromotionVerdict::Refused(why) if why.contains(words))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -63,7 +63,7 @@ async fn control_data_that_does_not_name_the_last_record_is_refused_until_it_is_
     site.target(&[&one], PromotionTarget::Shutdown(Shutdown { system_id: "7".to_owned(), ..first.clone() }));
     wait_refusal(&one, "another database").await;
     site.target(&[&one], PromotionTarget::Shutdown(Shutdown { timeline: TimelineId(2), ..first.clone() }));
-    wait_verdict(&one, |verdict| matches!(verdict, Verdict::Pending(why) if why.contains("timeline 2"))).await;
+    wait_verdict(&one, |verdict| matches!(verdict, PromotionVerdict::Pending(why) if why.contains("timeline 2"))).await;
 
     // The source runs again while the standby can't see it.
     site.set_ports(&[free_port()]);
@@ -72,7 +72,8 @@ async fn control_data_that_does_not_name_the_last_record_is_refused_until_it_is_
     old.sql(INSERT);
     let one = site.start(0);
     site.target(&[&one], old.stop());
-    wait_verdict(&one, |verdict| matches!(verdict, Verdict::Pending(why) if why.contains("Start the source"))).await;
+    wait_verdict(&one, |verdict| matches!(verdict, PromotionVerdict::Pending(why) if why.contains("Start the source")))
+        .await;
 
     site.set_ports(&[old.port]);
     old.control("start");
@@ -95,7 +96,7 @@ async fn a_replica_that_is_promoted_after_the_choice_stops_the_promotion() {
     let one = site.start(0);
     old.wait_level(&one).await;
     site.target(&[&one], old.stop());
-    wait_verdict(&one, |verdict| *verdict == Verdict::Met).await;
+    wait_verdict(&one, |verdict| *verdict == PromotionVerdict::Met).await;
     let held = one.agent.acting.lock().await;
     site.choose(&[&one]).await;
     replica.control("promote");
@@ -127,7 +128,7 @@ async fn a_promotion_goes_on_after_its_agent_was_killed_at_each_step() {
     let steps: [fn(&InstanceStatus) -> bool; 3] =
         [|_| true, |status| status.phase == Phase::Promoting, |status| status.is_primary];
     for (number, is_at_step) in steps.into_iter().enumerate() {
-        wait_verdict(&one, |verdict| *verdict == Verdict::Met).await;
+        wait_verdict(&one, |verdict| *verdict == PromotionVerdict::Met).await;
         fs::rename(&kept, kept.with_extension("away")).unwrap();
         site.choose(&[&one]).await;
         wait_for(&one, "at the step", is_at_step).await;

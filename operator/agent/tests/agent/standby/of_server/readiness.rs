@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use pgherd_core::agent_api::{Readiness, Verdict};
+use pgherd_core::agent_api::{PromotionVerdict, Readiness};
 
 use super::debian::Debian;
 use crate::{
@@ -97,7 +97,11 @@ async fn blockers_block_a_planned_promotion_until_they_are_removed_or_accepted()
     wait_blockers(&one, &["differ: the values of public.words.sorted in postgres"]).await;
     let stop = old.stop();
     site.target(&[&one], stop.clone());
-    wait_verdict(&one, |verdict| matches!(verdict, Verdict::Refused(why) if why.contains("accept-sort-order"))).await;
+    wait_verdict(
+        &one,
+        |verdict| matches!(verdict, PromotionVerdict::Refused(why) if why.contains("accept-sort-order")),
+    )
+    .await;
     let server = site.cluster.config.standby.as_mut().unwrap().server.as_mut().unwrap();
     server.accepted_sort_order = one.agent.board.status().system_id;
     let report = site.take_over(&[&one], stop).await.agent.board.status().source.unwrap();

@@ -5,11 +5,11 @@ use pgherd_crds::{Reason, names};
 use super::PlanInput;
 use crate::{
     pod::claims::{ClaimName, VolumeKind},
-    postgres_cluster::decide::{Stall, unusable::find_unusable},
+    postgres_cluster::decide::{StalledCondition, unusable::find_unusable},
 };
 
 /// None while one of `replicas` instances has data or may have some.
-pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<Stall> {
+pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<StalledCondition> {
     let (cluster, observed, register) = (input.cluster, input.observed, input.view.register);
     let system = register.system_id.as_ref()?;
     // A holder without a member is about to make its data directory, and in a rollback it is about to get its former one back.
@@ -38,7 +38,7 @@ pub(super) fn find_data_lost(input: &PlanInput<'_>, replicas: u32) -> Option<Sta
     if !unused.is_empty() {
         message.push_str(&format!(". Older data may be on {}, left by a scale-down", unused.join(", ")));
     }
-    Some(Stall::new(Reason::DataLost, message))
+    Some(StalledCondition::new(Reason::DataLost, message))
 }
 
 #[cfg(test)]

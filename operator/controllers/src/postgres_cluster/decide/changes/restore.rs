@@ -6,7 +6,7 @@ use pgherd_core::{
     cluster::{
         changes::Change,
         in_place::{InPlacePhase, InPlaceStep},
-        register::{Register, RestoreMark},
+        register::{Register, RestoreEntry},
         restore::{RestoreInput, RestoreRequest, decide_restore, decide_rolling_back, is_restoring},
         rollback::Rollback,
         used_restores::UsedRestores,
@@ -26,10 +26,10 @@ use crate::postgres_cluster::{
     validate::ValidatedCluster,
 };
 
-/// The mark of a register that is made while a restore stands in the spec: that one is not carried out.
+/// The restore's entry in a register that is made while a restore stands in the spec: that one is not carried out.
 #[must_use]
-pub fn ignored(cluster: &ValidatedCluster) -> Option<RestoreMark> {
-    cluster.restore.as_ref().map(|request| RestoreMark { id: request.id.clone(), checked: None, rollback: None })
+pub fn ignored(cluster: &ValidatedCluster) -> Option<RestoreEntry> {
+    cluster.restore.as_ref().map(|request| RestoreEntry { id: request.id.clone(), checked: None, rollback: None })
 }
 
 /// The ids that must not begin a restore, from the register, the volumes and the status.
@@ -43,7 +43,7 @@ pub fn list_used(cluster: &ValidatedCluster, view: &ClusterView<'_>) -> UsedRest
 /// Adds the step; true if nothing else is to be decided in this reconcile.
 pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> bool {
     let Some(observation) = memory.observation.as_ref() else { return false };
-    let is_marked = |id: &str| input.view.register.restore.as_ref().is_some_and(|mark| mark.id == id);
+    let is_marked = |id: &str| input.view.register.restore.as_ref().is_some_and(|entry| entry.id == id);
     let is_open = |request: &&RestoreRequest| {
         is_marked(&request.id) || !list_used(input.cluster, input.view).contains(&request.id)
     };
@@ -85,8 +85,8 @@ pub fn plan_restore(input: &PlanInput<'_>, memory: &Memory, plan: &mut Plan) -> 
 /// The old backups are of a history that is left in part: one of the new history comes at once.
 pub(super) fn name_backup(input: &PlanInput<'_>) -> Option<String> {
     let published = input.cluster.status.restore.as_ref()?;
-    let mark = input.view.register.restore.as_ref().filter(|mark| mark.id == published.id)?;
-    let term = mark.checked.as_ref()?.term?;
+    let entry = input.view.register.restore.as_ref().filter(|entry| entry.id == published.id)?;
+    let term = entry.checked.as_ref()?.term?;
     let due = published.phase == RestorePhase::Completed && published.backup.is_none() && input.cluster.store.is_some();
     due.then(|| format!("{}-restored-{term}", input.cluster.name))
 }
@@ -113,8 +113,8 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
         return describe_ended(input, wanted?);
     };
     let next = step.register_after(input.view.register);
-    let mark = next.and_then(|register| register.restore.as_ref());
-    let id = mark.map(|mark| mark.id.as_str()).or(wanted)?.to_owned();
+    let entry = next.and_then(|register| register.restore.as_ref());
+    let id = entry.map(|entry| entry.id.as_str()).or(wanted)?.to_owned();
     // A newer request is checked beside a restore that can't be rolled back. Its refusal is what the user waits to hear.
     if let Some(wanted) = wanted.filter(|wanted| *wanted != id && matches!(step, InPlaceStep::Await { .. })) {
         let message = match answer {
@@ -154,7 +154,7 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
             .map(|it| it.failures.saturating_add(it.interruptions))
             .filter(|count| *count > 0),
         last_error: failed_attempts.and_then(|it| it.last_failure.clone()),
-        backup_id: mark.and_then(|mark| mark.checked.as_ref()).map(|checked| checked.backup_id.clone()),
+        backup_id: entry.and_then(|entry| entry.checked.as_ref()).map(|checked| checked.backup_id.clone()),
         pod: pod.map(|holder| holder.pod.clone()),
         ..RestoreStatus::default()
     })
@@ -164,14 +164,15 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
 /// complete, and its backup has been made.
 fn describe_cancelled_too_late(input: &PlanInput<'_>, wanted: Option<&str>) -> Option<RestoreStatus> {
     let register = input.view.register;
-    let mark = register.restore.as_ref().filter(|mark| Some(mark.id.as_str()) != wanted && mark.checked.is_some())?;
-    let is_reported = find_ended(input.cluster, &mark.id).is_some() && name_backup(input).is_none();
+    let entry =
+        register.restore.as_ref().filter(|entry| Some(entry.id.as_str()) != wanted && entry.checked.is_some())?;
+    let is_reported = find_ended(input.cluster, &entry.id).is_some() && name_backup(input).is_none();
     if is_restoring(register) || is_reported {
         return None;
     }
     let message = "the restore was cancelled too late, so the cluster has the restored data. To undo it, restore again to a time just \
                    before it began";
-    Some(RestoreStatus { message: Some(message.to_owned()), ..describe_ended(input, &mark.id)? })
+    Some(RestoreStatus { message: Some(message.to_owned()), ..describe_ended(input, &entry.id)? })
 }
 
 fn name_phase(phase: StepPhase) -> RestorePhase {
@@ -200,10 +201,10 @@ fn describe_repeated(input: &PlanInput<'_>, id: &str) -> Option<RestoreStatus> {
 
 fn describe_ended(input: &PlanInput<'_>, wanted: &str) -> Option<RestoreStatus> {
     let published = find_ended(input.cluster, wanted);
-    let Some(mark) = input.view.register.restore.as_ref().filter(|mark| mark.id == wanted) else {
+    let Some(entry) = input.view.register.restore.as_ref().filter(|entry| entry.id == wanted) else {
         return published.cloned().or_else(|| describe_repeated(input, wanted));
     };
-    let (phase, message) = match (&mark.checked, mark.rollback.as_deref()) {
+    let (phase, message) = match (&entry.checked, entry.rollback.as_deref()) {
         (Some(_), _) => (RestorePhase::Completed, None),
         (None, Some(Rollback::Taken { why, .. })) => (RestorePhase::Failed, Some(explain_rollback(why))),
         // The register can lack the record of a rollback.
@@ -215,10 +216,10 @@ fn describe_ended(input: &PlanInput<'_>, wanted: &str) -> Option<RestoreStatus> 
         }
     };
     Some(RestoreStatus {
-        id: mark.id.clone(),
+        id: entry.id.clone(),
         phase,
         message,
-        backup_id: mark.checked.as_ref().map(|checked| checked.backup_id.clone()),
+        backup_id: entry.checked.as_ref().map(|checked| checked.backup_id.clone()),
         ..RestoreStatus::default()
     })
 }

@@ -71,7 +71,7 @@ fn restoring() -> Register {
     if let Some(holder) = register.holder.as_mut() {
         holder.member = None;
     }
-    Register { restore: Some(RestoreMark { id: "one".into(), checked: Some(checked), rollback: None }), ..register }
+    Register { restore: Some(RestoreEntry { id: "one".into(), checked: Some(checked), rollback: None }), ..register }
 }
 
 fn phase(plan: &Plan) -> Option<&str> {
@@ -208,7 +208,7 @@ fn what_stands_in_the_spec_of_a_new_cluster_is_ignored() {
     let fresh = observed(at(1), &Register::default(), "1", vec![pod(0, None, Some(empty_agent(0)))]);
     let first = plan(&fresh, &mut Memory::default());
     let Action::Change { register, kind: ChangeKind::Bootstrap } = first.action else { panic!("{:?}", first.action) };
-    assert_eq!(register.restore, Some(RestoreMark { id: "one".into(), checked: None, rollback: None }));
+    assert_eq!(register.restore, Some(RestoreEntry { id: "one".into(), checked: None, rollback: None }));
     let settled = settled(at(1), "1", 1);
     let register = Register { restore: register.restore, ..held_by_0(voters(&[1, 2], 1)) };
     let seen = observed(at(1), &register, "1", settled.pods);

@@ -41,7 +41,7 @@ use super::{
     switchover::{Answer, Request},
 };
 use crate::postgres_cluster::{
-    observe::{Observed, ObservedPod, volumes::Claim},
+    observe::{Observed, ObservedPod, volumes::VolumeClaim},
     validate::ValidatedCluster,
 };
 
@@ -57,7 +57,7 @@ pub struct PodRestart {
     pub pod: String,
     pub uid: String,
     /// Claims that go with it, so that the instance is built anew on other volumes.
-    pub claims: Vec<Claim>,
+    pub claims: Vec<VolumeClaim>,
 }
 
 /// Adds the next step, and how far it has come.
@@ -344,7 +344,7 @@ impl RolloutPlanner<'_> {
     }
 }
 
-pub(super) fn restart(pod: &ObservedPod, claims: Vec<Claim>) -> Action {
+pub(super) fn restart(pod: &ObservedPod, claims: Vec<VolumeClaim>) -> Action {
     Action::Planned(PlannedAction::Restart(PodRestart { pod: pod.name.clone(), uid: pod.uid.clone(), claims }))
 }
 

@@ -280,7 +280,7 @@ fn restarted_for_volumes(silent: &[usize], problem: Option<Reason>) -> Vec<Strin
     let mut cluster = Cluster::new("");
     cluster.spec = "{instances: 3, storage: {size: 10Gi, storageClassName: fast}}".to_owned();
     for (ordinal, pod) in cluster.seen.pods.iter_mut().enumerate() {
-        let claim = Claim { name: format!("data-{}", pod.name), uid: "u".to_owned(), unbound_at: None };
+        let claim = VolumeClaim { name: format!("data-{}", pod.name), uid: "u".to_owned(), unbound_at: None };
         if silent.contains(&ordinal) {
             pod.volume_change = Some(VolumeChange { replaced: vec![claim], ..VolumeChange::default() });
             pod.problem = problem.map(|reason| PodProblem { reason, message: String::new() });

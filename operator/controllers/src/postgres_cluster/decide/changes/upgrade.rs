@@ -25,7 +25,7 @@ use super::{
     in_place::{AWAITS_VALID_SPEC, Question, STOPPING_MS, plan_step},
 };
 use crate::postgres_cluster::{
-    decide::{Stall, voters::decide_voters_anywhere},
+    decide::{StalledCondition, voters::decide_voters_anywhere},
     effective::LossConsent,
     observe::ObservedPod,
     validate::PendingUpgrade,
@@ -93,7 +93,7 @@ fn find_answer<'a>(input: &PlanInput<'_>, memory: &'a Memory, pending: &PendingU
 fn restart_for_image(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let register = input.view.register;
     // With the next term it has served.
-    let is_of_term = register.upgrade.as_ref().is_some_and(|mark| mark.term == Some(register.term));
+    let is_of_term = register.upgrade.as_ref().is_some_and(|entry| entry.term == Some(register.term));
     let is_due = register.released && is_of_term && register.upgraded_to().is_some();
     let Some(holder) = register.holder.as_ref().filter(|_| is_due) else { return false };
     let image = Some(input.cluster.image.clone());
@@ -109,7 +109,7 @@ fn restart_for_image(input: &PlanInput<'_>, plan: &mut Plan) -> bool {
     let template = &input.observed.template;
     if pod.has_deleted_claim() {
         let why = format!("{} needs a new pod for the upgraded data, but its volume claim is being deleted", pod.name);
-        plan.stalled = Some(Stall::new(Reason::ClaimDeleted, why));
+        plan.stalled = Some(StalledCondition::new(Reason::ClaimDeleted, why));
     } else if template.revision.is_some() && template.images.contains(&image) {
         let (pod, uid) = (pod.name.clone(), pod.uid.clone());
         plan.action = Action::Planned(PlannedAction::Restart(PodRestart { pod, uid, claims: Vec::new() }));

@@ -1,7 +1,7 @@
 //! The reconciles of a standby, and of a source that is demoted.
 
 use pgherd_core::{
-    agent_api::{FollowerStatus, Phase, Trouble, TroubleKind, Verdict},
+    agent_api::{FollowerStatus, Phase, PromotionVerdict, Trouble, TroubleKind},
     cluster::{
         demotion::{register_demoted, register_demoting},
         register::Term,
@@ -35,7 +35,7 @@ fn own(cluster: &ValidatedCluster, mut seen: Observed) -> Observed {
 }
 
 /// A follower at this position that has given this answer to the cluster's promotion target.
-fn answering(cluster: &ValidatedCluster, ordinal: u32, lsn: u64, verdict: Verdict) -> ObservedPod {
+fn answering(cluster: &ValidatedCluster, ordinal: u32, lsn: u64, verdict: PromotionVerdict) -> ObservedPod {
     let mut status = follower(ordinal, lsn);
     status.follower.as_mut().unwrap().answer = cluster.standby.clone().unwrap().promote.map(|target| (target, verdict));
     pod(ordinal, Some("replica"), Some(status))
@@ -93,12 +93,12 @@ fn a_cluster_that_is_no_standby_does_not_begin_over_the_volumes_of_one() {
 fn a_silent_follower_is_waited_for_before_another_is_promoted() {
     let (cluster, mut memory) = (validated(&standby(PROMOTE)), Memory::default());
     let mut reconcile = |ms, second| {
-        let pods = vec![answering(&cluster, 0, 5, Verdict::Met), second];
+        let pods = vec![answering(&cluster, 0, 5, PromotionVerdict::Met), second];
         let plan = plan(&cluster, &observed(at(ms), &Register::default(), "v", pods), &mut memory);
         written(&plan).map(|register| register.holder.clone().unwrap().pod)
     };
     assert_eq!(reconcile(1, pod(1, None, None)), None);
-    assert_eq!(reconcile(2, answering(&cluster, 1, 9, Verdict::Met)).as_deref(), Some("shop-1"));
+    assert_eq!(reconcile(2, answering(&cluster, 1, 9, PromotionVerdict::Met)).as_deref(), Some("shop-1"));
     assert_eq!(reconcile(1 + TIMEOUT_MS, pod(1, None, None)).as_deref(), Some("shop-0"));
 }
 
@@ -109,12 +109,14 @@ fn a_promotion_target_that_is_not_met_promotes_nobody_and_says_why() {
         let seen = observed(at(1), &Register::default(), "v", vec![answering(&cluster, 0, 5, verdict)]);
         plan(&cluster, &seen, &mut Memory::default())
     };
-    let (pending, refused) =
-        (reconcile(Verdict::Pending("too early".into())), reconcile(Verdict::Refused("stale".into())));
+    let (pending, refused) = (
+        reconcile(PromotionVerdict::Pending("too early".into())),
+        reconcile(PromotionVerdict::Refused("stale".into())),
+    );
     assert_eq!((pending.action, pending.note.as_deref()), (Action::Nothing, Some("too early")));
     assert_eq!(
         (refused.action, refused.stalled),
-        (Action::Nothing, Some(Stall::new(Reason::PromotionRefused, "stale")))
+        (Action::Nothing, Some(StalledCondition::new(Reason::PromotionRefused, "stale")))
     );
 }
 
@@ -123,7 +125,7 @@ fn a_holder_that_is_lost_before_it_has_data_is_given_up() {
     let (cluster, mut memory) = (validated(&standby(PROMOTE)), Memory::default());
     let chosen = register_taken_over(&Register::default(), &follower(0, 9), Term(0), 0);
     let mut reconcile = |ms| {
-        let pods = vec![pod(0, None, None), answering(&cluster, 1, 9, Verdict::Met)];
+        let pods = vec![pod(0, None, None), answering(&cluster, 1, 9, PromotionVerdict::Met)];
         written(&plan(&cluster, &own(&cluster, observed(at(ms), &chosen, "same", pods)), &mut memory)).cloned()
     };
     assert_eq!([1, 5_000, 10_000].map(&mut reconcile), [None, None, None]);
@@ -264,7 +266,7 @@ fn a_waiting_promotion_starts_no_pods_for_leftover_claims() {
         at(1),
         &Register::default(),
         "v",
-        vec![answering(&cluster, 0, 5, Verdict::Pending("too early".into()))],
+        vec![answering(&cluster, 0, 5, PromotionVerdict::Pending("too early".into()))],
     );
     seen.claims = [(0, claim(-5)), (4, claim(-5))].into();
     assert_eq!(plan(&cluster, &seen, &mut Memory::default()).replicas, 2);
@@ -276,7 +278,7 @@ fn a_standby_over_promoted_data_stalls_and_promotes_no_other_instance() {
     let promoted =
         InstanceStatus { follower: Some(FollowerStatus { trouble, ..FollowerStatus::default() }), ..replica(0) };
     for cluster in ["{}", PROMOTE].map(|value| validated(&standby(value))) {
-        let pods = vec![pod(0, None, Some(promoted.clone())), answering(&cluster, 1, 5, Verdict::Met)];
+        let pods = vec![pod(0, None, Some(promoted.clone())), answering(&cluster, 1, 5, PromotionVerdict::Met)];
         let plan = plan(&cluster, &observed(at(1), &Register::default(), "v", pods), &mut Memory::default());
         assert_eq!((plan.action, plan.stalled.map(|it| it.reason)), (Action::Nothing, Some(Reason::PromotedData)));
     }

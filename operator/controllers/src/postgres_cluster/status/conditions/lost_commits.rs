@@ -14,7 +14,7 @@ const DESCRIBED: usize = 3;
 
 /// Where lost commits are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Place<'a> {
+enum CommitsLocation<'a> {
     /// Their WAL on the volume of this pod is destroyed.
     DestroyedOn(&'a str),
     /// This pod has saved their WAL, but not in the archive.
@@ -24,7 +24,7 @@ enum Place<'a> {
     DataDirectoryOf(&'a str),
 }
 
-type Finding<'a> = (&'a LostBranch, Place<'a>);
+type Finding<'a> = (&'a LostBranch, CommitsLocation<'a>);
 
 /// Only there while the archive or an instance has commits that the present history lacks (I21).
 pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
@@ -32,22 +32,22 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
     let of_instances = input.observed.pods.iter().flat_map(|pod| {
         pod.status().into_iter().flat_map(|status| status.divergent_tails()).filter_map(|tail| {
             let place = match tail.stored_in {
-                Some(TailStorage::DataDirectory) => Place::DataDirectoryOf(&pod.name),
-                _ if tail.locate_commits() == Whereabouts::Destroyed => Place::DestroyedOn(&pod.name),
-                _ if tail.is_archived => Place::Archive,
-                _ => Place::SavedBy(&pod.name),
+                Some(TailStorage::DataDirectory) => CommitsLocation::DataDirectoryOf(&pod.name),
+                _ if tail.locate_commits() == Whereabouts::Destroyed => CommitsLocation::DestroyedOn(&pod.name),
+                _ if tail.is_archived => CommitsLocation::Archive,
+                _ => CommitsLocation::SavedBy(&pod.name),
             };
             Some((tail.lost.as_ref()?, place))
         })
     });
-    let of_archive = look.into_iter().flat_map(|look| &look.lost).map(|branch| (branch, Place::Archive));
+    let of_archive = look.into_iter().flat_map(|look| &look.lost).map(|branch| (branch, CommitsLocation::Archive));
     let mut findings: Vec<Finding<'_>> = of_archive.chain(of_instances).collect();
     let dismissed =
         find_dismissed(findings.iter().map(|(branch, _)| *branch), input.cluster.requests.dismissal.as_deref());
     findings.retain(|(branch, place)| match place {
         // The report lasts as long as the data directory, whose agent carries out the dismissal.
-        Place::DataDirectoryOf(_) => branch.classification == BranchVerdict::Lost,
-        Place::Archive | Place::SavedBy(_) | Place::DestroyedOn(_) => {
+        CommitsLocation::DataDirectoryOf(_) => branch.classification == BranchVerdict::Lost,
+        CommitsLocation::Archive | CommitsLocation::SavedBy(_) | CommitsLocation::DestroyedOn(_) => {
             branch.is_kept(input.now.wall) && Some(branch.found_at) > dismissed
         }
     });
@@ -57,7 +57,7 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
         return input.published(HISTORY_COMPLETE).filter(|_| is_unseen).map(Draft::kept);
     };
     // A branch that has grown was noted again.
-    let holds = |place: &Place<'_>| matches!(place, Place::DataDirectoryOf(_));
+    let holds = |place: &CommitsLocation<'_>| matches!(place, CommitsLocation::DataDirectoryOf(_));
     findings.sort_by_key(|(it, place)| std::cmp::Reverse((holds(place), it.timeline, it.from_lsn, it.to_lsn, *place)));
     findings.dedup_by_key(|(branch, _)| (branch.timeline, branch.from_lsn, branch.system_id.clone()));
     let name = &input.cluster.name;
@@ -89,22 +89,22 @@ fn describe(cluster: &str, has_store: bool, (branch, place): Finding<'_>) -> Str
     };
     let saved = if has_store { "once the object store has all WAL of these commits, or " } else { "" };
     match place {
-        Place::DataDirectoryOf(pod) => format!(
+        CommitsLocation::DataDirectoryOf(pod) => format!(
             "{found}. They are saved nowhere else, so {pod} keeps its old data directory, and can't rejoin unless its volume has room for a \
              second one. That directory is deleted {saved}when you dismiss this report"
         ),
-        Place::DestroyedOn(pod) => {
+        CommitsLocation::DestroyedOn(pod) => {
             format!("{found}. That WAL was destroyed on the volume of {pod}, so they can't be restored")
         }
-        Place::SavedBy(pod) if !has_store => format!(
+        CommitsLocation::SavedBy(pod) if !has_store => format!(
             "{found}. They can't be restored, because there is no backup to replay their WAL on. The entry of {pod} in status.members \
              says where that WAL is kept until {}",
             branch.kept_until()
         ),
-        Place::SavedBy(pod) => format!(
+        CommitsLocation::SavedBy(pod) => format!(
             "{found}. No copy can open them before the archive has them. The entry of {pod} in status.members says where their WAL is"
         ),
-        Place::Archive => format!(
+        CommitsLocation::Archive => format!(
             "{found}. They are kept until {}. To open them in a copy, run kubectl pgherd restore {cluster} --to latest --timeline \
              {timeline} --into {cluster}-lost",
             branch.kept_until()

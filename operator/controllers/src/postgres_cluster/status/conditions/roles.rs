@@ -4,7 +4,7 @@ use pgherd_core::postgres::roles::RoleProblem;
 use pgherd_crds::{Reason, v1alpha1::conditions::ROLES_CURRENT};
 
 use super::{Draft, StatusInput, Why};
-use crate::{condition::Status, context::roles::Verdict};
+use crate::{condition::Status, context::roles::RolesVerdict};
 
 /// None where the spec has no roles and the application's own is fine.
 pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {
@@ -20,9 +20,9 @@ pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {
     let pending = |message: String| Draft::new(ROLES_CURRENT, Status::Unknown, Reason::RolesPending, message);
     let waits = "waiting for the primary to apply spec.roles";
     let draft = match (found.map(|found| (&found.verdict, &found.missing_secrets)), known) {
-        (Some((Verdict::Done(problems), missing_secrets)), _) => describe(problems, missing_secrets),
+        (Some((RolesVerdict::Done(problems), missing_secrets)), _) => describe(problems, missing_secrets),
         (_, Some(known)) => Draft::kept(known),
-        (Some((Verdict::Pending(why) | Verdict::OnStandby { message: why, .. }, _)), None) => {
+        (Some((RolesVerdict::Pending(why) | RolesVerdict::OnStandby { message: why, .. }, _)), None) => {
             pending(format!("{waits}: {why}"))
         }
         (None, None) => pending(waits.to_owned()),

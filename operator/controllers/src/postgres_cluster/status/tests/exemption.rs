@@ -1,12 +1,13 @@
 //! What the status says about a restricted namespace, and about a refused pool mode.
 
 use super::*;
-use crate::postgres_cluster::exemption::{Exemption, Ingress, Stage};
+use crate::postgres_cluster::exemption::{Exemption, ExemptionStage, Ingress};
 
 fn serving(fields: &str, ingress: Ingress) -> StatusSetup {
     let mut setup =
         StatusSetup::new(&format!("{{instances: 3, storage: {{size: 10Gi}}, {fields}}}"), settled(at(1), "1", 1));
-    setup.observed.exemption.recorded = Some(Exemption { stage: Stage::Serving, ingress, ..Exemption::default() });
+    setup.observed.exemption.recorded =
+        Some(Exemption { stage: ExemptionStage::Serving, ingress, ..Exemption::default() });
     setup
 }
 

@@ -1,14 +1,14 @@
 //! What the status says about the place of the primary.
 
 use super::*;
-use crate::postgres_cluster::{decide::decide, idle::Idle, observe::places::Place};
+use crate::postgres_cluster::{decide::decide, idle::Idle, observe::places::NodePlacement};
 
 const PREFERRING: &str = "{instances: 3, storage: {size: 1Gi}, primary: {preferredNodeSelector: {zone: a}}}";
 
 /// A settled cluster whose instances are in these zones. The zone `a` is preferred.
 fn in_zones(spec: &str, zones: [&str; 3]) -> StatusSetup {
     let mut setup = StatusSetup::new(spec, settled(at(1), "1", validated(spec).acks));
-    let place = |zone: &str| Place { zone: Some(zone.to_owned()), is_preferred: zone == "a" };
+    let place = |zone: &str| NodePlacement { zone: Some(zone.to_owned()), is_preferred: zone == "a" };
     setup.observed.places.nodes = (0..).zip(zones).map(|(node, zone)| (format!("node-{node}"), place(zone))).collect();
     setup.plan = decide(&setup.cluster, &setup.observed, &mut setup.memory, at(1));
     setup

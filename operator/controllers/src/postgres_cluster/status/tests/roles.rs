@@ -3,7 +3,7 @@
 use pgherd_core::postgres::roles::{Lack, RoleProblem};
 
 use super::*;
-use crate::context::roles::{SpecVerdict, Verdict};
+use crate::context::roles::{RolesVerdict, SpecVerdict};
 
 const WIKI: &str = "{instances: 3, storage: {size: 10Gi}, roles: [{name: wiki, databases: [{name: wiki}]}]}";
 
@@ -11,7 +11,7 @@ const WIKI: &str = "{instances: 3, storage: {size: 10Gi}, roles: [{name: wiki, d
 fn answered(spec: &str, problems: Vec<RoleProblem>) -> StatusSetup {
     let mut setup = StatusSetup::new(spec, settled(at(1), "1", 1));
     let (roles, term) = (setup.cluster.roles.clone(), setup.next().term);
-    setup.roles = Some(SpecVerdict { roles, term, verdict: Verdict::Done(problems), missing_secrets: Vec::new() });
+    setup.roles = Some(SpecVerdict { roles, term, verdict: RolesVerdict::Done(problems), missing_secrets: Vec::new() });
     setup.next();
     setup
 }

@@ -48,7 +48,7 @@ fn issue(leaf_end: Timestamp, ca_end: Timestamp) -> SecretData {
 }
 
 /// One look of the operator at the Secrets.
-fn look(given: &SecretData, before: Option<&Certificates>, now: Timestamp) -> (Certificates, Verdict) {
+fn look(given: &SecretData, before: Option<&Certificates>, now: Timestamp) -> (Certificates, CertificateVerdict) {
     let (ca, tls) = (before.map(|before| &before.ca), before.map(|before| &before.tls));
     let own_hosts = server_hosts("shop", "web", "cluster.local", &[]);
     let Choice { server, verdict, .. } =
@@ -92,11 +92,11 @@ async fn connect(client: &Certificates, server: &Certificates) -> [bool; 3] {
 async fn all_parts_reach_an_instance_after_the_users_certificate_or_its_ca_has_expired() {
     for given in [issue(days(-1), days(900)), issue(days(900), days(-1))] {
         let (before, verdict) = look(&given, None, days(-10));
-        assert_eq!((verdict, &before.tls["tls.crt"]), (Verdict::Presented, &given["tls.crt"]));
+        assert_eq!((verdict, &before.tls["tls.crt"]), (CertificateVerdict::Presented, &given["tls.crt"]));
         let (after, verdict) = look(&given, Some(&before), days(0));
         assert_eq!(connect(&after, &after).await, [true; 3]);
         assert_eq!(connect(&before, &after).await, [true; 3], "the changed Secret has not reached this client yet");
-        assert_eq!(verdict, Verdict::Expired);
+        assert_eq!(verdict, CertificateVerdict::Expired);
         assert!(look(&given, Some(&after), days(0)).0 == after, "the next look writes nothing");
     }
 }
@@ -112,11 +112,11 @@ fn the_own_certificate_stands_in_from_five_minutes_before_the_end_until_the_rene
     let (end, renewed) = (days(10), issue(days(100), days(900)));
     let given = issue(end, days(900));
     let (before, verdict) = look(&given, None, minutes_before(end, 6));
-    assert_eq!(verdict, Verdict::Presented);
+    assert_eq!(verdict, CertificateVerdict::Presented);
     let (during, verdict) = look(&given, Some(&before), minutes_before(end, 4));
-    assert!(verdict == Verdict::Expired && during.tls["tls.crt"] != given["tls.crt"]);
+    assert!(verdict == CertificateVerdict::Expired && during.tls["tls.crt"] != given["tls.crt"]);
     let (after, verdict) = look(&renewed, Some(&during), days(11));
-    assert_eq!((verdict, &after.tls["tls.crt"]), (Verdict::Presented, &renewed["tls.crt"]));
+    assert_eq!((verdict, &after.tls["tls.crt"]), (CertificateVerdict::Presented, &renewed["tls.crt"]));
 }
 
 #[test]
@@ -125,10 +125,13 @@ fn the_previous_certificate_bridges_a_bad_renewal_only_while_it_is_valid() {
     let (before, _) = look(&given, None, days(0));
     for renewal in [&broken, &issue(days(-1), days(900))] {
         let (kept, verdict) = look(renewal, Some(&before), days(9));
-        assert!(matches!(verdict, Verdict::BadRenewal(_)) && kept == before, "{verdict:?}");
+        assert!(matches!(verdict, CertificateVerdict::BadRenewal(_)) && kept == before, "{verdict:?}");
     }
     let (own, verdict) = look(&broken, Some(&before), days(11));
-    assert!(matches!(verdict, Verdict::Unusable(_)) && own.tls["tls.crt"] != given["tls.crt"], "{verdict:?}");
+    assert!(
+        matches!(verdict, CertificateVerdict::Unusable(_)) && own.tls["tls.crt"] != given["tls.crt"],
+        "{verdict:?}"
+    );
     let (later, _) = look(&broken, Some(&own), days(80));
     assert_ne!(later.tls["tls.crt"], own.tls["tls.crt"], "the certificate that stands in is renewed too");
 }

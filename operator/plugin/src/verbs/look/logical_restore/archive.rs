@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 
 use pgherd_core::postgres::dump_contents::DumpError;
-use pgherd_loader::schema::{Encoding, Object, Stage, parse_objects};
+use pgherd_loader::schema::{CreationStage, Encoding, Object, parse_objects};
 use serde::Deserialize;
 
 use crate::error::{Error, Result};
@@ -89,7 +89,7 @@ pub(super) fn parse(dump: &[u8]) -> Result<Vec<Entry>> {
             Error::Refused(format!("this plugin can't read format {major}.{minor} of pg_dump. Upgrade the plugin."))
         }
     })?;
-    let inside = objects.into_iter().filter(|object| object.stage != Stage::Database);
+    let inside = objects.into_iter().filter(|object| object.stage != CreationStage::Database);
     Ok(inside.map(|object| Entry { object, facts: Facts::default() }).collect())
 }
 

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use pgherd_core::postgres::session_settings::PORTABLE_VALUES;
-use pgherd_loader::schema::{self, Object, Stage};
+use pgherd_loader::schema::{self, CreationStage, Object};
 
 use super::{
     archive::{self, Entry, Facts},
@@ -91,8 +91,8 @@ fn define_public(entries: &mut Vec<Entry>, oid: i64, owner: &str) {
     let mut schema = build_schema("public", owner);
     (schema.object.id, schema.object.oid) = (-1, oid);
     let initial_state = [
-        (-2, "ACL", Stage::Grants, "GRANT USAGE ON SCHEMA public TO PUBLIC;"),
-        (-3, "COMMENT", Stage::BeforeRows, "COMMENT ON SCHEMA public IS 'standard public schema';"),
+        (-2, "ACL", CreationStage::Grants, "GRANT USAGE ON SCHEMA public TO PUBLIC;"),
+        (-3, "COMMENT", CreationStage::BeforeRows, "COMMENT ON SCHEMA public IS 'standard public schema';"),
     ];
     let initial_state = initial_state.map(|(id, kind, stage, definition)| Object {
         id,

@@ -1,6 +1,6 @@
 //! Creates objects of the copy in the running cluster, and fills the new tables. It never drops or replaces an object.
 
-use pgherd_loader::schema::{Definition, Plan, Reset, Stage, group_definitions};
+use pgherd_loader::schema::{CreationStage, Definition, Plan, Reset, group_definitions};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -49,7 +49,7 @@ impl Restoration {
         });
         entries.sort_by_key(|entry| entry.stage);
         let (before_rows, after_rows) =
-            entries.split_at(entries.partition_point(|entry| entry.stage == Stage::BeforeRows));
+            entries.split_at(entries.partition_point(|entry| entry.stage == CreationStage::BeforeRows));
         let plan = Plan::new(past.entries.iter().map(|entry| &entry.object), &past.facts);
         let last_index = after_rows.iter().rposition(|entry| entry.is(&["CONSTRAINT", "INDEX", "INDEX ATTACH"]));
         let (indexes, links) = after_rows.split_at(last_index.map_or(0, |last| last + 1));

@@ -62,7 +62,7 @@ pub(super) enum Target {
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Outcome {
+pub(crate) struct UndoOutcome {
     pub tables: Vec<(String, Counts)>,
     /// Sentences about all damage that stays. The transactions are undone only if there are none.
     pub left: Vec<String>,
@@ -230,8 +230,10 @@ impl Undo {
     }
 
     /// Makes the same comparisons as [`Self::apply`], but keeps no writer waiting, and changes nothing.
-    pub(crate) async fn dry_run(&mut self, restore: &LogicalRestore<'_, impl Host>) -> Result<Outcome> {
-        let Target::InPlace(database) = &self.target else { return Ok(self.complete(Outcome::default(), Vec::new())) };
+    pub(crate) async fn dry_run(&mut self, restore: &LogicalRestore<'_, impl Host>) -> Result<UndoOutcome> {
+        let Target::InPlace(database) = &self.target else {
+            return Ok(self.complete(UndoOutcome::default(), Vec::new()));
+        };
         let _watchdog = restore.start_watchdog()?;
         let mut transfer = Transfer::begin(restore, &self.origin, database).await?;
         self.stage(&mut transfer).await?;
@@ -239,7 +241,7 @@ impl Undo {
         Ok(self.complete(outcome, self.restoration.count_staged(&mut transfer).await?))
     }
 
-    pub(crate) async fn apply(&mut self, restore: &LogicalRestore<'_, impl Host>) -> Result<Outcome> {
+    pub(crate) async fn apply(&mut self, restore: &LogicalRestore<'_, impl Host>) -> Result<UndoOutcome> {
         if let Some(wanted) = self.find_wanted() {
             return self.restore_database(restore, &wanted).await;
         }
@@ -265,7 +267,7 @@ impl Undo {
         &mut self,
         restore: &LogicalRestore<'_, impl Host>,
         wanted: &WantedDatabase,
-    ) -> Result<Outcome> {
+    ) -> Result<UndoOutcome> {
         let (report, is_attached) = match load::find(restore.into, wanted).await? {
             Some(report) => (report, true),
             // The plan has shown the preflight's findings.
@@ -274,7 +276,7 @@ impl Undo {
         let mut report = load::follow(restore.into, report, (self.overrides, is_attached), restore.progress).await?;
         self.notes.append(&mut report.notes);
         let left = std::mem::take(&mut report.left);
-        let mut outcome = self.complete(Outcome { left, ..Outcome::default() }, report.tables.clone());
+        let mut outcome = self.complete(UndoOutcome { left, ..UndoOutcome::default() }, report.tables.clone());
         open_loaded(restore, &mut report, self.database(), &self.list_marks(&outcome)).await?;
         outcome.left.append(&mut report.left);
         Ok(outcome)
@@ -287,7 +289,7 @@ impl Undo {
     }
 
     /// Adds the `created` tables, and the damage that the plan has shown.
-    fn complete(&self, mut outcome: Outcome, created: Vec<(String, i64)>) -> Outcome {
+    fn complete(&self, mut outcome: UndoOutcome, created: Vec<(String, i64)>) -> UndoOutcome {
         outcome
             .tables
             .extend(created.into_iter().map(|(table, inserted)| (table, Counts { inserted, ..Counts::default() })));
@@ -297,7 +299,7 @@ impl Undo {
     }
 
     /// These messages in the WAL tell later lists how far the accident is undone.
-    fn list_marks(&self, outcome: &Outcome) -> Vec<String> {
+    fn list_marks(&self, outcome: &UndoOutcome) -> Vec<String> {
         let extent = if outcome.left.is_empty() { "" } else { " partly" };
         self.positions.iter().map(|position| format!("{position}{extent}")).collect()
     }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use self::commands::Commands;
 use super::{
-    plan::{Outcome, Target, Undo},
+    plan::{Target, Undo, UndoOutcome},
     repair::Repair,
     verdict::Counts,
 };
@@ -76,7 +76,7 @@ pub(super) fn finish(
     call: &Look,
     accident: &Accident,
     undo: &Undo,
-    outcome: &Outcome,
+    outcome: &UndoOutcome,
 ) -> Result<i32> {
     let code = if outcome.left.is_empty() { DONE } else { PARTLY_UNDONE };
     if session.wants_json {
@@ -108,7 +108,7 @@ pub(super) fn finish(
     Ok(code)
 }
 
-fn describe_take_back(undo: &Undo, outcome: &Outcome, command: &str) -> Vec<String> {
+fn describe_take_back(undo: &Undo, outcome: &UndoOutcome, command: &str) -> Vec<String> {
     let Some(schema) = &outcome.saved_in else {
         let advice = "It has overwritten nothing. To take the undo back, drop what it has created.";
         return (!undo.objects.is_empty()).then(|| advice.to_owned()).into_iter().collect();
@@ -130,7 +130,7 @@ fn describe_take_back(undo: &Undo, outcome: &Outcome, command: &str) -> Vec<Stri
 fn describe_outcome(
     id: EntrySpan,
     database: &str,
-    outcome: &Outcome,
+    outcome: &UndoOutcome,
     notes: &[String],
     is_dry_run: bool,
 ) -> Vec<String> {
@@ -174,7 +174,7 @@ fn build_list(heading: &str, items: &[String]) -> Vec<String> {
     heading.into_iter().chain(items[..shown].iter().map(|item| format!("  {item}"))).chain(rest).collect()
 }
 
-fn summarize(accident: &Accident, undo: &Undo, outcome: &Outcome, is_dry_run: bool) -> Value {
+fn summarize(accident: &Accident, undo: &Undo, outcome: &UndoOutcome, is_dry_run: bool) -> Value {
     json!({
         "id": undo.id,
         "result": if is_dry_run { "DryRun" } else if outcome.left.is_empty() { "Undone" } else { "PartlyUndone" },
@@ -205,7 +205,7 @@ mod tests {
     fn the_result_for_hundreds_of_tables_fits_on_a_screen_and_ends_with_the_damage() {
         let tables =
             (0..227).map(|number| (format!("t{number}"), Counts { inserted: 10, ..Counts::default() })).collect();
-        let outcome = Outcome { tables, left: vec!["The grants differ.".to_owned()], ..Outcome::default() };
+        let outcome = UndoOutcome { tables, left: vec!["The grants differ.".to_owned()], ..UndoOutcome::default() };
         let lines = describe_outcome("1:0/8".parse().unwrap(), "app", &outcome, &[], false);
         assert_eq!(lines[0], "1:0/8 is partly undone in the database app.");
         let end = [

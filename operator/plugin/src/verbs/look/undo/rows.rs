@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    plan::Outcome,
+    plan::UndoOutcome,
     repair::{OtherRows, Repair},
     verdict::{self, Method, TableComparison, Tally},
 };
@@ -99,7 +99,7 @@ impl Repairs {
     }
 
     /// Compares the staged rows with the tables, and changes none of these.
-    pub(super) async fn judge(&mut self, transfer: &mut Transfer<'_>) -> Result<Outcome> {
+    pub(super) async fn judge(&mut self, transfer: &mut Transfer<'_>) -> Result<UndoOutcome> {
         let mut comparisons: Vec<TableComparison> = Vec::new();
         for repair in &self.tables {
             (transfer.progress)(&format!("comparing the rows of {}", repair.name()))?;
@@ -110,7 +110,7 @@ impl Repairs {
         while transfer.into.call::<i64>("find_blockers", &self.tables).await? > 0 && merges {
             (transfer.progress)("finding the rows that depend on rows that can't come back")?;
         }
-        let (mut outcome, mut conflicts) = (Outcome::default(), Vec::new());
+        let (mut outcome, mut conflicts) = (UndoOutcome::default(), Vec::new());
         for (repair, comparison) in self.tables.iter_mut().zip(comparisons) {
             let tallies: Vec<Tally> = transfer.into.call("tally", repair).await?;
             let verdict = verdict::decide(repair.name(), repair.damage, &comparison, &tallies)?;
@@ -146,7 +146,7 @@ impl Repairs {
     }
 
     /// Triggers don't fire, so the order of the tables does not matter. The foreign keys are checked once all rows are back.
-    pub(super) async fn apply(&mut self, transfer: &mut Transfer<'_>) -> Result<Outcome> {
+    pub(super) async fn apply(&mut self, transfer: &mut Transfer<'_>) -> Result<UndoOutcome> {
         for repair in self.list_written() {
             (transfer.progress)(&format!("locking {}", repair.name()))?;
             transfer.into.perform("lock", repair).await?;

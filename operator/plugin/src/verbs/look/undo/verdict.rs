@@ -149,7 +149,7 @@ impl Counts {
 }
 
 #[derive(Debug)]
-pub(super) struct Verdict {
+pub(super) struct PlanVerdict {
     pub counts: Counts,
     pub conflicts: Vec<Conflict>,
     /// Sentences about the other damage that stays.
@@ -171,7 +171,12 @@ pub(super) struct Conflict {
     pub is_taken: bool,
 }
 
-pub(super) fn decide(table: &str, damage: Damage, comparison: &TableComparison, tallies: &[Tally]) -> Result<Verdict> {
+pub(super) fn decide(
+    table: &str,
+    damage: Damage,
+    comparison: &TableComparison,
+    tallies: &[Tally],
+) -> Result<PlanVerdict> {
     if let Some(why) = find_refusal(table, damage, comparison, tallies) {
         return Err(Error::Refused(why));
     }
@@ -218,7 +223,7 @@ pub(super) fn decide(table: &str, damage: Damage, comparison: &TableComparison, 
         held_back + done(&[State::Replaced, State::Remove, State::Changed, State::Overwritten, State::Contested]);
     let merged = done(&[State::Merge]);
     let doubts = list_doubts(table, damage, comparison, counts.inserted, merged);
-    Ok(Verdict { counts, conflicts, left, doubts, merged, can_merge, saves: to_save > 0 })
+    Ok(PlanVerdict { counts, conflicts, left, doubts, merged, can_merge, saves: to_save > 0 })
 }
 
 fn sum(tallies: &[Tally], states: &[State], is_wanted: impl Fn(&Tally) -> bool) -> i64 {

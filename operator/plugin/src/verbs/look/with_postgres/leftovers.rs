@@ -4,15 +4,15 @@ use super::{
     site::{Shop, Site},
     undos::expect_refusal,
 };
-use crate::{entry_id::EntrySpan, verbs::look::undo::plan::Outcome};
+use crate::{entry_id::EntrySpan, verbs::look::undo::plan::UndoOutcome};
 
-pub(super) fn expect_left(outcome: &Outcome, words: &[&str]) {
+pub(super) fn expect_left(outcome: &UndoOutcome, words: &[&str]) {
     let left = outcome.left.join("\n");
     assert!(outcome.left.len() == words.len() && words.iter().all(|words| left.contains(words)), "{words:?}: {left}");
 }
 
 /// Counts the saved rows of a table by their reasons.
-async fn count_saved(site: &Site, outcome: &Outcome, table: &str) -> String {
+async fn count_saved(site: &Site, outcome: &UndoOutcome, table: &str) -> String {
     let schema = outcome.saved_in.as_ref().unwrap();
     let find = format!(
         "SELECT format('SELECT pgherd_reason, count(*) FROM {schema}.{table}_%s GROUP BY 1 ORDER BY 1', '{table}'::regclass::oid)"

@@ -13,7 +13,7 @@ use crate::{
         logical_restore::LogicalRestore,
         undo::{
             PREFIX,
-            plan::{Outcome, Undo},
+            plan::{Undo, UndoOutcome},
             repair::needs_later_copy,
         },
     },
@@ -59,24 +59,24 @@ impl<'a> Scene<'a> {
         Accident::find(&list, self.id, self.min_rows).unwrap().with_neighbours(&list, &coverage, neighbours)
     }
 
-    pub(super) async fn undo(&self) -> Result<(Undo, Outcome)> {
+    pub(super) async fn undo(&self) -> Result<(Undo, UndoOutcome)> {
         self.run(Flags::default()).await
     }
 
-    pub(super) async fn merge(&self) -> Result<(Undo, Outcome)> {
+    pub(super) async fn merge(&self) -> Result<(Undo, UndoOutcome)> {
         self.run(Flags { merge: true, ..Flags::default() }).await
     }
 
-    pub(super) async fn undo_with_similar(&self) -> Outcome {
+    pub(super) async fn undo_with_similar(&self) -> UndoOutcome {
         self.run(Flags { neighbours: Some(Inclusion::Similar), ..Flags::default() }).await.unwrap().1
     }
 
-    pub(super) async fn undo_as_predicted(&self, merge: bool) -> Result<Outcome> {
+    pub(super) async fn undo_as_predicted(&self, merge: bool) -> Result<UndoOutcome> {
         self.run_as_predicted(merge, None).await
     }
 
     /// Also checks that a dry run predicts the result or the refusal.
-    pub(super) async fn run_as_predicted(&self, merge: bool, neighbours: Option<Inclusion>) -> Result<Outcome> {
+    pub(super) async fn run_as_predicted(&self, merge: bool, neighbours: Option<Inclusion>) -> Result<UndoOutcome> {
         let flags = Flags { merge, neighbours, ..Flags::default() };
         let foreseen = self.run(Flags { dry_run: true, ..flags }).await.map(|(_, outcome)| outcome);
         let outcome = self.run(flags).await.map(|(_, outcome)| outcome);
@@ -88,7 +88,7 @@ impl<'a> Scene<'a> {
         outcome
     }
 
-    pub(super) async fn run(&self, flags: Flags) -> Result<(Undo, Outcome)> {
+    pub(super) async fn run(&self, flags: Flags) -> Result<(Undo, UndoOutcome)> {
         let accident = self.with_neighbours(flags.neighbours).await;
         let (look, later) = &mut *self.copies.lock().await;
         let look = self.restore(look, "look", accident.start.position).await;

@@ -11,7 +11,7 @@ use crate::postgres_cluster::{
     decide::{Memory, decide},
     observe::{
         Observed,
-        places::Place,
+        places::NodePlacement,
         testing::{at, settled},
     },
     test_support::{MINIMAL, validated},
@@ -37,7 +37,7 @@ impl Scene {
         self.second += 1;
         let now = at(self.second * 1_000);
         let mut seen = Observed { draining: Some([].into()), ..settled(now, &self.second.to_string(), 1) };
-        let place = |ordinal| (format!("node-{ordinal}"), Place { zone: None, is_preferred: ordinal == 2 });
+        let place = |ordinal| (format!("node-{ordinal}"), NodePlacement { zone: None, is_preferred: ordinal == 2 });
         seen.places.nodes = (0..3).map(place).collect();
         change(&mut seen);
         decide(&self.cluster, &seen, &mut self.memory, now)
@@ -175,6 +175,7 @@ fn a_node_that_is_not_known_is_not_taken_for_the_wrong_place() {
     let mut scene = Scene::new("");
     assert_eq!(scene.placement(|seen| _ = seen.places.nodes.remove("node-0")), None);
     assert_eq!(scene.placement(|seen| seen.places.is_denied = true), Some(Placement::NodesDenied));
-    let none_preferred = scene.placement(|seen| _ = seen.places.nodes.insert("node-2".into(), Place::default()));
+    let none_preferred =
+        scene.placement(|seen| _ = seen.places.nodes.insert("node-2".into(), NodePlacement::default()));
     assert_eq!(none_preferred, Some(Placement::Elsewhere(ReturnVerdict::NoCandidate)));
 }

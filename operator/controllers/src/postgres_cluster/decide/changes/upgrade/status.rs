@@ -45,9 +45,9 @@ pub(super) fn describe(
     answer: Option<&UpgradeAnswer>,
 ) -> Option<UpgradeStatus> {
     let present = input.view.register;
-    let mark = step.register_after(present).and_then(|next| next.upgrade.as_ref().or(present.upgrade.as_ref()));
+    let entry = step.register_after(present).and_then(|next| next.upgrade.as_ref().or(present.upgrade.as_ref()));
     let asked = input.cluster.upgrade.as_ref().map(|pending| pending.version);
-    let version = mark.map(|mark| mark.version).or(asked);
+    let version = entry.map(|entry| entry.version).or(asked);
     let published = input.cluster.status.upgrade.as_ref().filter(|known| Some(known.version) == version);
     let refusal =
         published.filter(|known| known.phase == UpgradePhase::Refused && known.generation == input.cluster.generation);

@@ -1,6 +1,6 @@
 //! What follows an upgrade that failed, or that was cancelled.
 
-use pgherd_core::cluster::register::{Register, UpgradeMark};
+use pgherd_core::cluster::register::{Register, UpgradeEntry};
 use pgherd_crds::v1alpha1::postgres_cluster::RolloutStatus;
 
 use super::*;
@@ -132,8 +132,8 @@ fn upgraded_data_gets_its_image_although_the_version_was_set_back() {
     let mut cluster = cluster("Starting", None);
     cluster.rolled.insert("/version".into(), 15.into());
     let former_system_id = Some("7".to_owned());
-    let mark = UpgradeMark { version: 17, term: None, former_system_id, kept: None, goes_back: false };
-    let register = Register { upgrade: Some(mark), ..Register::default() };
+    let entry = UpgradeEntry { version: 17, term: None, former_system_id, kept: None, goes_back: false };
+    let register = Register { upgrade: Some(entry), ..Register::default() };
     assert_eq!(hold_back(&cluster, Some(&register)).image, "next");
     cluster.rolled.insert("/version".into(), 17.into());
     assert_eq!(hold_back(&cluster, Some(&register)).image, cluster.image);

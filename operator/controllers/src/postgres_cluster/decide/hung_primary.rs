@@ -10,7 +10,7 @@ use pgherd_crds::v1alpha1::postgres_cluster::SynchronousMode;
 use super::{Action, ChangeKind, Plan, PlanInput, SOONEST_MS, build_rules, is_forced};
 
 /// Plans the answer, unless the reconcile already replaces the holder for another reason.
-pub(super) fn plan_stall(input: &PlanInput<'_>, lease: &LeaseView, observation: &Observation, plan: &mut Plan) {
+pub(super) fn plan_hung_primary(input: &PlanInput<'_>, lease: &LeaseView, observation: &Observation, plan: &mut Plan) {
     let cluster = input.cluster;
     let is_replaced = matches!(
         plan.action,

@@ -1,6 +1,6 @@
 //! Finds out when the follower has all that the leader had at one moment.
 //!
-//! A mark is a logical message, and no row, because a user's publication of all tables would send a row to subscribers that lack its table.
+//! A barrier is a logical message, and no row, because a user's publication of all tables would send a row to subscribers that lack its table.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ const SET: &str =
 const ARRIVED: &str = "SELECT FROM pg_database d JOIN pg_replication_slots ON slot_name = 'pgherd_migration_' || d.oid \
     WHERE datname::text = ANY ($1) AND confirmed_flush_lsn >= $2::text::pg_lsn";
 
-/// False if a mark has not reached the follower of all these `databases` within the `time_limit`. The session must be in no transaction.
+/// False if a barrier has not reached the follower of all these `databases` within the `time_limit`. The session must be in no transaction.
 pub(crate) async fn pass(leader: &Session, databases: &[&str], time_limit: Duration) -> Result<bool, SqlError> {
     let (began, position): (_, String) = (Instant::now(), leader.one(SET, &[]).await?.get(0));
     while leader.query(ARRIVED, &[&databases, &position]).await?.len() < databases.len() {
