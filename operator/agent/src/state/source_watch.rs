@@ -9,7 +9,7 @@ use pgherd_backup::{
     store::ObjectStore,
 };
 use pgherd_core::{
-    agent_api::{AttemptVerdict, PromotionTarget},
+    agent_api::{PromotionTarget, PromotionVerdict},
     backup::record::ClusterLocation,
     cluster::standby::following::Standstill,
     postgres::lsn::Lsn,
@@ -55,7 +55,7 @@ pub struct SourceWatch {
     /// When a new copy may be tried again, and why the last one failed.
     pub(crate) failed_copy: Option<(Instant, String)>,
     /// When the hosts of a source server were last asked for the present promotion target, and the verdict on their answers.
-    pub(crate) hosts: Option<(Instant, AttemptVerdict)>,
+    pub(crate) hosts: Option<(Instant, PromotionVerdict)>,
 }
 
 impl SourceWatch {

@@ -18,7 +18,7 @@ mod undo;
 mod with_postgres;
 
 use self::open::Moment;
-pub(crate) use self::undo::{database_restore::run as database_restore, load::cancel as cancel_load};
+pub(crate) use self::undo::{database_restore::run as restore_database, load::cancel as cancel_load};
 use super::psql;
 use crate::{
     api::CLUSTERS,

@@ -4,7 +4,7 @@
 use pgherd_core::agent_api::Phase;
 use pgherd_loader::{
     database::drop_orphans,
-    order::{IS_BEING_READ, NAME_PREFIX, READERS_PREFIX},
+    protocol::{IS_BEING_READ, NAME_PREFIX, READERS_PREFIX},
 };
 use tokio::sync::Notify;
 

@@ -4,7 +4,7 @@ use pgherd_core::{
     agent_api::{FollowerStage, PromotionTarget, PromotionVerdict},
     cluster::standby::{
         following::ArchiveOutline,
-        target::{has_replayed, judge_time, judge_time_at_break, judge_token},
+        promotion_target::{has_replayed, judge_time, judge_time_at_break, judge_token},
     },
     postgres::demotion_token::DemotionToken,
 };

@@ -14,14 +14,14 @@ pub struct Limits {
 impl Limits {
     /// Whether the reconcile may take this action.
     pub fn permit(self, action: &Action) -> bool {
-        use ChangeKind::{Bootstrap, GiveUp, InPlace, Rebuild, Record, Regrant, StalledCondition, Voters};
+        use ChangeKind::{Bootstrap, GiveUp, InPlace, Rebuild, Record, Regrant, Stall, Voters};
         match action {
             Action::Nothing | Action::CreateRegister | Action::Failover(_) => true,
             Action::Change { kind, .. } => match kind {
                 // The first database must be the one that the user wants now.
                 Bootstrap => self.is_valid,
                 // With the last valid spec, a reconcile plans only those steps in place that finish or take back what has begun.
-                GiveUp | InPlace | Rebuild | Record | Regrant | StalledCondition | Voters => true,
+                GiveUp | InPlace | Rebuild | Record | Regrant | Stall | Voters => true,
             },
             Action::Planned(planned) => match planned {
                 // The user may have taken back the change for which these volumes would be deleted.

@@ -3,7 +3,7 @@
 use pgherd_test_kit::hard::{self, Case, Description, Way};
 
 use super::{
-    database_restores::{build_restore, database_restore, open_look},
+    database_restores::{build_restore, open_look, restore_database},
     postgres::Postgres,
     site::Site,
 };

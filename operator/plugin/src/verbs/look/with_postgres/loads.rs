@@ -8,7 +8,7 @@ use pgherd_test_kit::wait_until;
 
 use super::{
     database_restores::{
-        DATABASES, assert_refused, build_restore, database_restore, open_look, restore_database_with, wanted,
+        DATABASES, assert_refused, build_restore, open_look, restore_database, restore_database_with, wanted,
     },
     pod::{close_endpoint, describe_site, set_free_mib},
     postgres::Postgres,
