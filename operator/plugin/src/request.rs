@@ -75,6 +75,17 @@ impl Goal {
         Self { time: None, position: Some(id.position), timeline: Some(id.timeline) }
     }
 
+    /// The flags of `restore` that name this goal, whenever and wherever they are given.
+    pub(crate) fn render_flags(self) -> String {
+        match (self.position.zip(self.timeline), self.time) {
+            (Some((position, timeline)), _) => format!("--to {}", EntryId { timeline, position }),
+            (None, time) => {
+                let timeline = self.timeline.map(|timeline| format!(" --timeline {timeline}")).unwrap_or_default();
+                format!("--to {}{timeline}", time.map_or_else(|| "latest".to_owned(), |time| time.to_string()))
+            }
+        }
+    }
+
     /// Adds `target` and `timeline` to `spec.restore` or `spec.bootstrap.recovery`.
     pub(crate) fn write_into(self, request: &mut Value) {
         if let Some(time) = self.time {

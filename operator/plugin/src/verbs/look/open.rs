@@ -75,8 +75,22 @@ pub(super) async fn open(
     Ok((await_ready(session, source, &look).await?, Some(await_ready(session, source, &later).await?)))
 }
 
-/// Returns the name of the copy.
-async fn begin(session: &Session, call: &Look, source: &Cluster, moment: Moment, goal: Goal) -> Result<String> {
+/// Refuses to go on if another command has deleted or replaced this copy. Its name alone says nothing about its moment.
+pub(super) async fn require_unchanged(session: &Session, copy: &Cluster) -> Result<()> {
+    require_same(session.api.find(CLUSTERS, copy.name()).await?.as_ref(), copy)
+}
+
+fn require_same(found: Option<&Cluster>, named: &Cluster) -> Result<()> {
+    let what = match found {
+        Some(found) if found.metadata.uid == named.metadata.uid && shows_same_moment(found, named) => return Ok(()),
+        Some(_) => "replaced",
+        None => "deleted",
+    };
+    Err(Error::Refused(format!("somebody has {what} {} meanwhile. Repeat the command.", named.name())))
+}
+
+/// Returns the copy that shows the `goal`.
+async fn begin(session: &Session, call: &Look, source: &Cluster, moment: Moment, goal: Goal) -> Result<Cluster> {
     let name = moment.name_copy(source.name());
     let mut unmasked = source.clone();
     unmasked.spec.scripts = None;
@@ -87,16 +101,18 @@ async fn begin(session: &Session, call: &Look, source: &Cluster, moment: Moment,
         terminal::warn(&format!("{name} is not masked: the scripts with run: EachCopy don't run in a temporary copy."));
     }
     let existing = find(session, source.name(), moment).await?;
-    if !existing.as_ref().is_some_and(|look| shows_same_moment(look, &wanted) && find_readers(look).is_some()) {
-        session.api.require("create", CLUSTERS, "").await?;
-        if let Some(look) = &existing {
-            refuse_if_read(session, source, look).await?;
-            confirm(call, &format!("{name} shows another moment, and will be replaced.")).await?;
-            delete(session, source.name(), moment).await?;
-        }
-        create(session, &wanted).await?;
+    if let Some(look) = existing.as_ref().filter(|it| shows_same_moment(it, &wanted) && find_readers(it).is_some()) {
+        return Ok(look.clone());
     }
-    Ok(name)
+    session.api.require("create", CLUSTERS, "").await?;
+    if let Some(look) = &existing {
+        refuse_if_read(session, source, look).await?;
+        confirm(call, &format!("{name} shows another moment, and will be replaced.")).await?;
+        // The answer may have taken long enough for a load to begin.
+        refuse_if_read(session, source, look).await?;
+        delete(session, source.name(), moment, Some(look)).await?;
+    }
+    create(session, &wanted).await
 }
 
 /// Replacing the copy would end a load that may have run for hours. Nobody can be reading a copy that does not answer.
@@ -126,11 +142,13 @@ async fn end_loads(session: &Session, source: &str) -> Result<()> {
     }
 }
 
-async fn await_ready(session: &Session, source: &Cluster, name: &str) -> Result<Cluster> {
+async fn await_ready(session: &Session, source: &Cluster, named: &Cluster) -> Result<Cluster> {
+    let name = named.name();
     session.note_begun(name, &format!("kubectl pgherd status {name}"));
     let end = session.style().command(&format!("kubectl pgherd look {} --end", source.name()));
     let began = Instant::now();
     let judge = async |look: &Cluster| {
+        require_same(Some(look), named)?;
         if may_await_cleanup(look) && began.elapsed() < CLEANUP_TIMEOUT {
             return Ok(Step::Going("waiting until the objects of an earlier copy are deleted".to_owned()));
         }
@@ -170,13 +188,13 @@ pub(super) async fn end(session: &Session, source: &str) -> Result<i32> {
         Ok(()) | Err(Error::NotFound(_) | Error::Forbidden(_)) => {}
         Err(error) => terminal::warn(&format!("A loaded database may stay for a day. {error}")),
     }
-    match delete(session, source, Moment::After).await {
+    match delete(session, source, Moment::After, None).await {
         Ok(true) => session.say(&format!("{} is deleted with its volume.", Moment::After.name_copy(source)))?,
         // Somebody else's cluster may have that name.
         Ok(false) | Err(Error::Refused(_)) => {}
         Err(error) => return Err(error),
     }
-    let (name, was_there) = (Moment::Before.name_copy(source), delete(session, source, Moment::Before).await?);
+    let (name, was_there) = (Moment::Before.name_copy(source), delete(session, source, Moment::Before, None).await?);
     session.say(&if was_there {
         format!("{name} is deleted with its volume.")
     } else {
@@ -202,18 +220,19 @@ pub(super) async fn find(session: &Session, source: &str, moment: Moment) -> Res
     }
 }
 
-async fn create(session: &Session, look: &Cluster) -> Result<()> {
+async fn create(session: &Session, look: &Cluster) -> Result<Cluster> {
     let name = look.name();
     if !wait::limit(session, beside::refuse_old_claims(session, name, "Use restore with --into")).await? {
         return Err(Error::Forbidden(format!("list persistentvolumeclaims, which shows that {name} gets new volumes")));
     }
-    session.api.create(CLUSTERS, &look.json).await.map(drop)
+    Cluster::read(session.api.create(CLUSTERS, &look.json).await?)
 }
 
-/// False if there was no look.
-async fn delete(session: &Session, source: &str, moment: Moment) -> Result<bool> {
+/// False if there was no look. If the user has agreed to delete `only` one copy, another one with that name is refused.
+async fn delete(session: &Session, source: &str, moment: Moment, only: Option<&Cluster>) -> Result<bool> {
     for _ in 0..TRIES {
         let Some(look) = find(session, source, moment).await? else { return Ok(false) };
+        only.map_or(Ok(()), |only| require_same(Some(&look), only))?;
         match session.api.delete(CLUSTERS.0, &look.json).await {
             Err(Error::Conflict(_)) => {}
             outcome => return outcome.map(|()| true),
@@ -329,6 +348,21 @@ mod tests {
         let mut copy = copy("0/8");
         copy["spec"]["deletionPolicy"] = json!("Retain");
         assert_eq!(build_look(copy).text("spec.deletionPolicy"), "Delete");
+    }
+
+    #[test]
+    fn a_copy_with_the_same_name_but_another_uid_or_moment_is_not_the_one_that_was_named() {
+        let look = |uid: &str, lsn: &str| {
+            let mut look = copy(lsn);
+            look["metadata"] = json!({"name": "shop-look", "uid": uid});
+            Cluster::read(look).unwrap()
+        };
+        let (named, refusal) = (look("a", "0/8"), |outcome: Result<()>| outcome.unwrap_err().to_string());
+        require_same(Some(&look("a", "0/8")), &named).unwrap();
+        for other in [look("b", "0/10"), look("b", "0/8"), look("a", "0/10")] {
+            assert!(refusal(require_same(Some(&other), &named)).contains("has replaced shop-look"));
+        }
+        assert!(refusal(require_same(None, &named)).contains("has deleted shop-look"));
     }
 
     #[test]

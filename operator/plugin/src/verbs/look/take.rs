@@ -56,6 +56,7 @@ pub(super) async fn run(
         &format!("{name} ({size}) goes into the new schema {schema} of the database {database} in {}.", cluster.name()),
     )
     .await?;
+    open::require_unchanged(session, &copy).await?;
     let rows = wait::limit(session, take.apply(&restore)).await.map_err(|error| match error {
         Error::Failed(why) => Error::Failed(format!("The take has changed nothing. {why}")),
         error => error,

@@ -59,11 +59,11 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry
         return report::finish_undone(session, call, &accident);
     }
     let after = repair::needs_later_copy(&accident, call.merge).then(|| Goal::before(end));
-    let (look, later) = open::open(session, call, cluster, Goal::before(accident.start), after).await?;
+    let (look, later_copy) = open::open(session, call, cluster, Goal::before(accident.start), after).await?;
     // The restore may have taken long enough for the primary or the free space to change.
     let cluster = session.api.get(CLUSTERS, &call.name).await?;
     let (from, into) = find_instances(session, &look, &cluster).await?;
-    let later = match &later {
+    let later = match &later_copy {
         Some(copy) => Some(find_instances(session, copy, &cluster).await?.0),
         None => None,
     };
@@ -86,6 +86,9 @@ pub(super) async fn run(session: &Session, call: &Look, cluster: &Cluster, entry
         wait::limit(session, undo.dry_run(&restore)).await
     } else {
         confirm(call, &format!("This changes the running cluster {}.", call.name)).await?;
+        for copy in [&look].into_iter().chain(&later_copy) {
+            open::require_unchanged(session, copy).await?;
+        }
         session
             .note_unfinished("An undo happens either completely or not at all. You can repeat the command.".to_owned());
         if let Some(wanted) = &wanted {

@@ -55,14 +55,14 @@ pub(crate) async fn run(session: &Session, call: &Restore, database: &str) -> Re
     if change.dry_run {
         let replaced = present.name_replaced();
         session.say(&format!("{effect} What was written since stays only in {replaced}."))?;
-        return session.print_object(&json!({"result": "DryRun", "database": database, "replaced": replaced}));
+        return session
+            .print_object(&json!({"result": "DryRun", "database": database, "moment": moment, "replaced": replaced}));
     }
     // The question comes after the load, which can take hours. A call that could not answer it ends here.
     if change.confirm.is_some() || !terminal::can_ask() {
         terminal::confirm_loss(change, &effect).await?;
     }
-    let spellings = vec![format!("{} {:?}", call.to, call.timeline), format!("{goal:?}")];
-    let wanted = WantedDatabase { database: database.to_owned(), moment, spellings };
+    let wanted = name_wanted(database, goal, moment);
     let explain = |error| explain_failure(database, error);
     let (pod, mut loaded) = load_or_attach(session, call, &cluster, (goal, &wanted)).await.map_err(explain)?;
     let (primary, moment) = (Instance { session, pod: &pod }, loaded.wanted.moment.clone());
@@ -95,6 +95,11 @@ pub(crate) async fn run(session: &Session, call: &Restore, database: &str) -> Re
     let replicas = wait::limit(session, async { Ok(clear_replicas(session, &cluster, &present).await) }).await?;
     session.say_step(&format!("{what}, which ended {}.", count(ended + replicas.ended, "session")))?;
     report(session, &present, &loaded, &replicas.unreached)
+}
+
+/// Words such as "5 minutes ago" mean another moment each time, so only the absolute one identifies a load.
+fn name_wanted(database: &str, goal: Goal, moment: String) -> WantedDatabase {
+    WantedDatabase { database: database.to_owned(), moment, spellings: vec![goal.render_flags()] }
 }
 
 fn describe_effect(call: &Restore, database: &str, moment: &str) -> String {
@@ -130,7 +135,13 @@ async fn load_or_attach(
         session.say_step(&format!("loading {} ({}) in {}", wanted.database, size(preflight.bytes), into.pod))?;
         into.pod.clone_into(&mut pod);
         session.note_load(&pod, &wanted.database);
-        wait::limit(session, load::start(&restore, wanted, preflight, call.overrides)).await?
+        let report = wait::limit(session, load::start(&restore, wanted, preflight, call.overrides)).await?;
+        // The load's login exists only in the copy that had this name a moment ago.
+        if let Err(error) = open::require_unchanged(session, &copy).await {
+            load::cancel(session).await;
+            return Err(error);
+        }
+        report
     };
     session.note_unfinished(format!("The database {} was not changed.", wanted.database));
     let primary = Instance { session, pod: &pod };
@@ -214,7 +225,7 @@ fn report(session: &Session, present: &Present, loaded: &Report, unreached: &[St
     if session.wants_json {
         session.print_object(&json!({
             "result": if loaded.left.is_empty() { "SetBack" } else { "PartlySetBack" },
-            "database": present.name, "replaced": replaced, "statements": statements,
+            "database": present.name, "moment": loaded.wanted.moment, "replaced": replaced, "statements": statements,
             "left": loaded.left, "notes": loaded.notes, "unreachedReplicas": unreached,
             "loadMilliseconds": loaded.load_ms, "proofMilliseconds": loaded.proof_ms,
         }))?;
@@ -239,6 +250,21 @@ mod tests {
         cli::{Cli, Verb},
         screens::tests::now,
     };
+
+    #[test]
+    fn the_same_words_on_another_day_do_not_attach_to_a_load_and_the_refusal_has_the_time_that_does() {
+        let want = |to: &str, now: &Zoned| {
+            let line = ["pgherd", "restore", "shop", "--database", "app", "--to", to];
+            let Some(Verb::Restore(call)) = Cli::parse_from(line).verb else { panic!("{to}") };
+            let (goal, moment) = parse_goal(&call, now).unwrap();
+            name_wanted("app", goal, moment)
+        };
+        let (first, tomorrow) = (want("5 minutes ago", &now()), now().tomorrow().unwrap());
+        let load = || Report { wanted: first.clone(), ..Report::default() };
+        let refusal = load::require_same(load(), &want("5 minutes ago", &tomorrow)).unwrap_err().to_string();
+        let advised = refusal.split_once("--to ").unwrap().1.split_once(". ").unwrap().0;
+        load::require_same(load(), &want(advised, &tomorrow)).unwrap();
+    }
 
     #[test]
     fn the_target_is_a_time_or_an_id() {

@@ -143,13 +143,15 @@ async fn watch(primary: &impl Host, name: &str, wait_ms: u64) -> Result<Report> 
     answer.map_err(lost)?.and_then(|mut reports| reports.pop()).ok_or_else(gone)
 }
 
-fn require_same(report: Report, wanted: &WantedDatabase) -> Result<Report> {
+pub(super) fn require_same(report: Report, wanted: &WantedDatabase) -> Result<Report> {
     if wanted.repeats(&report.wanted) {
         return Ok(report);
     }
-    let WantedDatabase { database, moment, .. } = report.wanted;
+    let WantedDatabase { database, moment, spellings } = report.wanted;
     Err(Error::Refused(format!(
-        "another command is loading {database} as it was at {moment}. Repeat that command to go on with it, or end the load with look --end."
+        "another command is loading {database} as it was at {moment}. To go on with that load, repeat that command with {}. \
+         To end it, run look --end.",
+        spellings.concat()
     )))
 }
 

@@ -209,7 +209,7 @@ impl Undo {
         matches!(self.target, Target::New(_)).then(|| WantedDatabase {
             database,
             moment,
-            spellings: vec![format!("undo {}", self.id)],
+            spellings: vec![format!("the id {}", self.id)],
         })
     }
 
