@@ -7,10 +7,12 @@
 #![allow(unreachable_pub, reason = "KubeSchema repeats each struct inside a function")]
 
 pub mod chart;
+pub mod consent;
 pub mod demotion;
 pub mod manifest;
 pub mod names;
 mod needs;
+pub mod operations;
 pub mod reasons;
 pub mod reference;
 pub mod v1alpha1;

@@ -9,6 +9,7 @@ mod mirror;
 mod monitoring;
 mod moving_in;
 mod network_policy;
+mod operation;
 mod phases;
 mod platform;
 mod pods;
@@ -47,9 +48,10 @@ pub use self::{
         SettingToRaise, WayBackStatus,
     },
     network_policy::{AddressBlock, NetworkClient, NetworkPolicySettings},
+    operation::{Blocker, Operation},
     phases::{
-        CaPhase, MemberPhase, MigrationPhase, RequestPhase, RestorePhase, RolloutPhase, StandbyPhase, StandbyWay,
-        SwitchoverPhase, UpgradePhase,
+        CaPhase, MemberPhase, MigrationPhase, OperationKind, OperationPhase, RequestPhase, RestorePhase, RolloutPhase,
+        StandbyPhase, StandbyWay, SwitchoverPhase, UpgradePhase,
     },
     platform::{DisruptionBudget, JobSettings, RunAs},
     pods::{EnvVariable, InheritedMetadata, MountedFiles, ServiceAccounts},

@@ -51,8 +51,8 @@ macro_rules! as_string {
     };
 }
 
-/// Each word must also be a [`Reason`], so that the manual and the plugin explain it.
-macro_rules! phases {
+/// An enum of words that also takes unknown ones.
+macro_rules! words {
     ($($(#[$doc:meta])* $name:ident: $($word:ident)|+;)+) => {$(
         $(#[$doc])*
         #[derive(Clone, Debug, PartialEq, Eq)]
@@ -67,7 +67,7 @@ macro_rules! phases {
             #[must_use]
             pub fn as_str(&self) -> &str {
                 match self {
-                    $(Self::$word => Reason::$word.as_str(),)+
+                    $(Self::$word => stringify!($word),)+
                     Self::Other(word) => word,
                 }
             }
@@ -86,9 +86,19 @@ macro_rules! phases {
     )+};
 }
 
+/// Each phase must also be a [`Reason`], so that the manual and the plugin explain it.
+macro_rules! phases {
+    ($($(#[$doc:meta])* $name:ident: $($word:ident)|+;)+) => {$(
+        words! { $(#[$doc])* $name: $($word)|+; }
+        const _: &[Reason] = &[$(Reason::$word),+];
+    )+};
+}
+
 phases! {
     /// The answer to a request by annotation.
     RequestPhase: Accepted | Refused;
+    /// How far an operation is.
+    OperationPhase: Pending | Running | Completed | Refused | Failed | Cancelled;
     /// How far a planned change of the primary is.
     SwitchoverPhase: Waiting | Running | Refused | Withdrawn | Completed;
     /// How far a change that needs restarts is.
@@ -105,37 +115,12 @@ phases! {
     MigrationPhase: Pending | Refused | Copying | Following | Leading | Completed | Cancelled;
 }
 
-/// How a standby with both an archive and a server gets its WAL.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum StandbyWay {
-    /// From the source's primary.
-    Stream,
-    /// From the object store.
-    Archive,
-    /// A word that this release does not know. It is written back unchanged.
-    Other(String),
+words! {
+    /// How a standby with both an archive and a server gets its WAL.
+    StandbyWay: Stream | Archive;
+    /// What an operation does.
+    OperationKind: Switchover | Rollout | Rebuild | Restore | DatabaseRestore | Undo | Upgrade | Migration | CaReplacement;
 }
-
-impl StandbyWay {
-    /// As the status spells it.
-    #[must_use]
-    pub fn as_str(&self) -> &str {
-        match self {
-            Self::Stream => "Stream",
-            Self::Archive => "Archive",
-            Self::Other(word) => word,
-        }
-    }
-}
-
-impl From<&str> for StandbyWay {
-    fn from(word: &str) -> Self {
-        let known = [Self::Stream, Self::Archive].into_iter().find(|way| way.as_str() == word);
-        known.unwrap_or_else(|| Self::Other(word.to_owned()))
-    }
-}
-
-as_string!(StandbyWay);
 
 impl RestorePhase {
     /// Nothing more happens for this id.

@@ -89,6 +89,9 @@ pub struct PostgresClusterStatus {
     /// For each annotation, the last request that was refused; for `pgherd.dev/rebuild` also one that was accepted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub requests: Vec<RequestStatus>,
+    /// The long changes that are under way, and the last five of each kind that have ended. The oldest comes first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operations: Vec<super::Operation>,
     /// The planned change that runs now, and those that wait for it. Absent while none runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes: Option<ChangesStatus>,

@@ -112,6 +112,8 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         migration: input.migration.cloned(),
         scripts: scripts::build_scripts(&input),
         requests: requests(&input),
+        // The writer brings the list up to date.
+        operations: published.operations.clone(),
         election: failovers::build_election(&input, is_blocked),
         earlier_failovers: failovers::earlier_failovers(&input, last_failover.as_ref()),
         last_failover,

@@ -3,14 +3,14 @@
 //! the cluster starts, and its status warns.
 
 use pgherd_core::agent_api::TokenState;
-use pgherd_crds::{Reason, names::keys};
+use pgherd_crds::{Reason, consent::Consent};
 
 use super::{Plan, PlanInput, StalledCondition};
 use crate::postgres_cluster::{
     observe::Observed,
     validate::{
         ValidatedCluster,
-        former_demotion::{Consent, FormerDemotion},
+        former_demotion::{FormerDemotion, RestartConsent},
     },
 };
 
@@ -42,14 +42,14 @@ impl<'a> DemotedRestart<'a> {
     /// The user's annotation covers all that is known.
     #[must_use]
     pub fn is_accepted(&self) -> bool {
-        self.former.consent.is_some_and(|consent| consent == Consent::Override || self.used_by.is_none())
+        self.former.consent.is_some_and(|consent| consent == RestartConsent::Override || self.used_by.is_none())
     }
 
     /// The annotation that would make [`Self::is_accepted`] true.
     #[must_use]
     pub fn name_annotation(&self) -> String {
-        let consent = if self.used_by.is_some() { Consent::Override } else { Consent::Dismiss };
-        format!("{}={}", keys::RETIREMENT, consent.render(&self.former.token))
+        let consent = if self.used_by.is_some() { RestartConsent::Override } else { RestartConsent::Dismiss };
+        Consent::Demotion.offer(consent.render(&self.former.token)).to_string()
     }
 }
 

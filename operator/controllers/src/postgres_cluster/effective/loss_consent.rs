@@ -4,7 +4,7 @@
 //! does. So the annotation may stay in a manifest, and permits nothing on a later occasion.
 
 use pgherd_core::agent_api::UpgradeLosses;
-use pgherd_crds::names::keys;
+use pgherd_crds::consent::Consent;
 
 use crate::{kubernetes::short_hash::hex8, postgres_cluster::validate::ValidatedCluster};
 
@@ -62,10 +62,8 @@ impl LossConsent<'_> {
 
     fn advise(&self, loss: &str) -> String {
         let ValidatedCluster { name, namespace, .. } = self.cluster;
-        let annotation = format!("{}={loss}{}", keys::ACCEPT_LOSS, self.name_occasion());
-        format!(
-            "put this annotation into the manifest, or run:\nkubectl annotate pgc {name} -n {namespace} --overwrite {annotation}"
-        )
+        let offer = Consent::Loss.offer(format_args!("{loss}{}", self.name_occasion()));
+        format!("put this annotation into the manifest, or run:\n{}", offer.render_command(name, namespace))
     }
 
     fn name_occasion(&self) -> String {

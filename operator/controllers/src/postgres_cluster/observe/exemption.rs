@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use kube::{ResourceExt, api::ObjectMeta};
 use pgherd_core::agent_api::{PoolerConfig, PoolerTarget};
-use pgherd_crds::names::{self, keys};
+use pgherd_crds::{consent::Consent, names};
 
 use super::network::{Neighbours, observe_neighbours};
 use crate::{
@@ -58,7 +58,7 @@ pub(super) fn observe_exemption(stores: &Stores, cluster: &ValidatedCluster) -> 
             .into_iter()
             .filter(|it| pools_transactions(stores, cluster, *it))
             .collect(),
-        accepted_flaw: object.and_then(|it| Some(it.annotations().get(keys::ACCEPT_POOLER_FLAW)?.trim().to_owned())),
+        accepted_flaw: object.and_then(|it| Some(Consent::PoolerFlaw.find_given(it.annotations())?.to_owned())),
         neighbours: observe_neighbours(stores, cluster),
     }
 }

@@ -4,7 +4,7 @@ use std::{pin::pin, time::Duration};
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
-use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, names::keys};
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, Reason, consent::Consent};
 use pgherd_protocol::lease::StoredRegister;
 use tokio::time::timeout;
 
@@ -139,7 +139,7 @@ impl ClusterReconcile<'_> {
             mirror: mirror.as_ref(),
             migration: migration.as_ref(),
             source: &source,
-            earlier_database: self.object.annotations().get(keys::EARLIER_DATABASE).map(|value| value.trim()),
+            earlier_database: Consent::EarlierDatabase.find_given(self.object.annotations()),
             memory: &memory.decide,
             availability: &memory.availability,
             secrets: &memory.secrets.report,

@@ -7,7 +7,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     Backup, Reason,
-    names::keys,
+    consent::Consent,
     reasons::Urgency,
     v1alpha1::{
         backup::BackupPhase,
@@ -32,7 +32,7 @@ use crate::{
 const HICCUP: SignedDuration = SignedDuration::from_mins(10);
 /// A cluster may wait so long for its first scheduled backup before somebody should make one.
 const FIRST_BACKUP_WITHIN: SignedDuration = SignedDuration::from_hours(25);
-/// The value of [`keys::EARLIER_DATABASE`].
+/// The value of [`Consent::EarlierDatabase`].
 const DISMISS: &str = "dismiss";
 /// Reasons that only a look at the store gives or ends.
 const OF_A_LOOK: [Reason; 4] = [Reason::BackupGone, Reason::WalMissing, Reason::WalDamaged, Reason::EarlierDatabase];
@@ -154,10 +154,11 @@ fn describe_earlier(input: &StatusInput<'_>, EarlierDatabase { system_id, last_b
     if let Some(value) = input.earlier_database {
         message.push_str(&format!(
             ". The annotation {} is {value:?}, but its only value is {DISMISS}",
-            keys::EARLIER_DATABASE
+            Consent::EarlierDatabase.key()
         ));
     }
-    message
+    let command = Consent::EarlierDatabase.offer(DISMISS).render_command(&input.cluster.name, &input.cluster.namespace);
+    format!("{message}. To end it now, run:\n{command}")
 }
 
 /// Why the first backup will be there without anybody's help.

@@ -8,8 +8,10 @@
 use std::borrow::Cow;
 
 use futures::FutureExt;
-use kube::{Resource, api::ObjectMeta};
-use pgherd_crds::{PostgresCluster, PostgresClusterStatus, names, v1alpha1::postgres_cluster::OperatorStatus};
+use kube::{Resource, ResourceExt, api::ObjectMeta};
+use pgherd_crds::{
+    PostgresCluster, PostgresClusterStatus, names, operations::Transition, v1alpha1::postgres_cluster::OperatorStatus,
+};
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::Instrument;
@@ -96,6 +98,9 @@ impl StatusWriter {
         // The reconcile may have written a status since the one that this was built on.
         let drafts = status.conditions.iter().map(Draft::kept);
         status.conditions = stamp(&published.conditions, drafts, status.observed_generation, now.wall);
+        let (name, spec) = (&cluster.name_any(), &cluster.spec);
+        status.operations =
+            Transition { name, spec, before: &published, after: &status, now: now.wall }.record(&status.operations);
         status.operator = Some(OperatorStatus {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             lease: Some(format!("{}/{}", settings.pod_namespace, settings.leader_lease)),

@@ -6,6 +6,7 @@ use k8s_openapi::{
     api::core::v1::{Affinity, ObjectReference, ResourceRequirements, Toleration, TopologySpreadConstraint},
     apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::OwnerReference},
 };
+use kube::ResourceExt;
 use pgherd_core::{
     agent_api::{
         Bootstrap, HbaEntry, InitdbOptions, InstanceSize, PoolerTarget, ReplicaLogin, ResumeConfig, StandbyConfig,
@@ -17,6 +18,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     PostgresCluster, PostgresClusterStatus,
+    consent::Consent,
     names::keys,
     v1alpha1::{
         postgres_cluster::{
@@ -214,23 +216,17 @@ impl Requests {
     /// Reads the annotations.
     #[must_use]
     pub fn of(cluster: &PostgresCluster) -> Self {
-        let annotations = cluster.metadata.annotations.as_ref();
-        let value = |key: &str| annotations.and_then(|all| all.get(key)).map(|value| value.trim().to_owned());
-        let losses = value(keys::ACCEPT_LOSS).unwrap_or_default();
+        let annotations = cluster.annotations();
+        let value = |key: &str| annotations.get(key).map(|value| value.trim().to_owned());
         Self {
             switchover: value(keys::SWITCHOVER),
             force_promote: value(keys::FORCE_PROMOTE),
             rebuild: value(keys::REBUILD),
             restart: value(keys::RESTART),
             upgrade: value(keys::UPGRADE),
-            accepted_losses: losses
-                .split(',')
-                .map(str::trim)
-                .filter(|loss| !loss.is_empty())
-                .map(str::to_owned)
-                .collect(),
+            accepted_losses: Consent::Loss.list_given(annotations).into_iter().map(str::to_owned).collect(),
             replace_ca: value(keys::REPLACE_CA),
-            dismissal: value(keys::DISMISS_LOST_COMMITS),
+            dismissal: Consent::LostCommits.find_given(annotations).map(str::to_owned),
         }
     }
 }

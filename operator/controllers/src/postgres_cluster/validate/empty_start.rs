@@ -4,7 +4,7 @@ use kube::ResourceExt;
 use pgherd_core::agent_api::FoundBackups;
 use pgherd_crds::{
     PostgresCluster,
-    names::keys,
+    consent::Consent,
     v1alpha1::{
         postgres_cluster::{BackupConfig, RestoreOnCreate, Script, ScriptRun},
         shared::ObjectStore,
@@ -35,8 +35,8 @@ pub(super) fn validate_empty_start(cluster: &PostgresCluster) -> EmptyStart {
     let spec = &cluster.spec;
     let Some(backup) = &spec.backup else { return EmptyStart::Unguarded };
     let recovers = spec.bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.recovery.is_some());
-    let request = cluster.annotations().get(keys::START_EMPTY);
-    let is_requested = request.is_some_and(|uid| Some(uid.trim()) == cluster.metadata.uid.as_deref());
+    let request = Consent::StartEmpty.find_given(cluster.annotations());
+    let is_requested = request.is_some_and(|uid| Some(uid) == cluster.metadata.uid.as_deref());
     match backup.restore_on_create {
         Some(RestoreOnCreate::IfFound | RestoreOnCreate::Always) => EmptyStart::Unguarded,
         Some(RestoreOnCreate::Never) => EmptyStart::Requested,

@@ -3,7 +3,7 @@
 
 use kube::ResourceExt;
 use pgherd_core::postgres::demotion_token::DemotionToken;
-use pgherd_crds::{PostgresCluster, PostgresClusterStatus, demotion::DemotionNote, names::keys};
+use pgherd_crds::{PostgresCluster, PostgresClusterStatus, consent::Consent, demotion::DemotionNote, names::keys};
 
 use super::{Problems, References};
 
@@ -14,19 +14,19 @@ pub struct FormerDemotion {
     /// The standby that is known to have been promoted with the token.
     pub used_by: Option<String>,
     /// What the annotation `pgherd.dev/retirement` says about this very token.
-    pub consent: Option<Consent>,
+    pub consent: Option<RestartConsent>,
 }
 
 /// Why the user lets the volumes of a demoted cluster serve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Consent {
+pub enum RestartConsent {
     /// No standby was promoted.
     Dismiss,
     /// A standby was promoted, and its commits are given up.
     Override,
 }
 
-impl Consent {
+impl RestartConsent {
     /// The value of the annotation. It names the token, so that a value that stays in a manifest does not cover the next demotion.
     #[must_use]
     pub fn render(self, token: &DemotionToken) -> String {
@@ -66,8 +66,9 @@ pub(super) fn find_former_demotion(
         problems.keep(keys::HANDOVER, note.ok_or(why))
     });
     let (token, used_by) = notes.max_by_key(|(token, used_by)| (token.timeline(), token.begin(), used_by.is_some()))?;
-    let given = cluster.annotations().get(keys::RETIREMENT).map(|value| value.trim());
-    let consent =
-        [Consent::Dismiss, Consent::Override].into_iter().find(|consent| given == Some(&consent.render(&token)));
+    let given = Consent::Demotion.find_given(cluster.annotations());
+    let consent = [RestartConsent::Dismiss, RestartConsent::Override]
+        .into_iter()
+        .find(|consent| given == Some(&consent.render(&token)));
     Some(FormerDemotion { token, used_by, consent })
 }

@@ -4,7 +4,7 @@ use kube::ResourceExt;
 use pgherd_core::agent_api::{LIVENESS_PROBE_INTERVAL_MS, Presence, ResumeConfig};
 use pgherd_crds::{
     PostgresCluster, Reason,
-    names::keys,
+    consent::Consent,
     v1alpha1::{conditions::RESTORED_ON_CREATE, postgres_cluster::RestoreOnCreate},
 };
 
@@ -23,10 +23,10 @@ pub(super) fn validate_resume(cluster: &PostgresCluster, problems: &mut Problems
         0 => Presence::CleanShutdown,
         _ => Presence::Serving,
     };
-    let answer = cluster.annotations().get(keys::RESTORE_ANYWAY);
+    let answer = Consent::RestoreAnyway.find_given(cluster.annotations());
     Some(ResumeConfig {
         may_start_empty: policy == RestoreOnCreate::IfFound,
-        restores_anyway: answer.is_some_and(|uid| Some(uid.trim()) == cluster.metadata.uid.as_deref()),
+        restores_anyway: answer.is_some_and(|uid| Some(uid) == cluster.metadata.uid.as_deref()),
         is_migrating: spec.migration.is_some(),
         presence,
         interval_ms: LIVENESS_PROBE_INTERVAL_MS,

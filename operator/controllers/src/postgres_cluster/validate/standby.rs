@@ -7,7 +7,7 @@ use pgherd_core::{
 };
 use pgherd_crds::{
     PostgresCluster,
-    names::keys,
+    consent::Consent,
     v1alpha1::postgres_cluster::{Promote, ScriptRun},
 };
 
@@ -53,7 +53,7 @@ pub(super) fn validate_standby(cluster: &PostgresCluster, problems: &mut Problem
     let promote = spec.standby()?.promote.as_ref().and_then(|promote| validate_promote(promote, problems));
     let server = spec.source_server_secret().map(|_| SourceServerConfig {
         secret_dir: paths::SOURCE_SERVER.to_owned(),
-        accepted_sort_order: cluster.annotations().get(keys::ACCEPT_SORT_ORDER).map(|value| value.trim().to_owned()),
+        accepted_sort_order: Consent::SortOrder.find_given(cluster.annotations()).map(str::to_owned),
         generated_passwords: list_generated_passwords(spec),
     });
     match (&promote, &server) {

@@ -2,7 +2,7 @@
 
 use pgherd_crds::{
     Reason,
-    names::keys,
+    consent::{ACCEPT_UPGRADE, Consent},
     v1alpha1::{
         conditions::{AGENTS_SUPPORTED, INSTANCES_CURRENT},
         postgres_cluster::{RolloutPhase, RolloutStatus, UpdateStrategy},
@@ -73,9 +73,9 @@ pub(super) fn agents_supported(input: &StatusInput<'_>) -> Option<Draft> {
 fn name_kept(input: &StatusInput<'_>) -> Option<String> {
     let (kept, from) = (input.kept()?, input.cluster.status.upgrade.as_ref()?.from);
     Some(format!(
-        "{kept} keeps the data of before the upgrade and serves nobody: to have it follow, annotate {}=accept; to go back, set \
+        "{kept} keeps the data of before the upgrade and serves nobody: to have it follow, annotate {}; to go back, set \
          spec.version to {from}, and then accept the loss of what was written since",
-        keys::UPGRADE
+        Consent::Upgrade.offer(ACCEPT_UPGRADE)
     ))
 }
 

@@ -1,7 +1,7 @@
 //! Why a new cluster does not start empty, and the ways on.
 
 use pgherd_core::agent_api::EmptyStartRefusal;
-use pgherd_crds::{Reason, names::keys};
+use pgherd_crds::{Reason, consent::Consent};
 
 use super::{StatusInput, Why, why};
 use crate::postgres_cluster::validate::{EmptyStart, ValidatedCluster, build_restore_patch};
@@ -11,7 +11,7 @@ pub(super) fn find_refusal(input: &StatusInput<'_>) -> Option<Why> {
     let ValidatedCluster { name, namespace, uid, empty_start, .. } = input.cluster;
     let EmptyStart::Guarded(guarded) = empty_start else { return None };
     let refusal = find_reported(input)?;
-    let command = format!("kubectl annotate pgc {name} -n {namespace} --overwrite {}={uid}", keys::START_EMPTY);
+    let command = Consent::StartEmpty.offer(uid).render_command(name, namespace);
     Some(match refusal {
         EmptyStartRefusal::StoreFails(_) => {
             let message = format!("{refusal}. pgherd keeps asking. To start empty without an answer, run:\n{command}");

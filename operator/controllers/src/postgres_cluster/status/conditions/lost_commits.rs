@@ -4,7 +4,7 @@ use pgherd_core::{
     backup::lost::{BranchVerdict, LostBranch, find_dismissed},
     cluster::removal::commits::{TailStorage, Whereabouts},
 };
-use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::HISTORY_COMPLETE};
+use pgherd_crds::{Reason, consent::Consent, v1alpha1::conditions::HISTORY_COMPLETE};
 
 use super::{Draft, StatusInput};
 use crate::condition::Status;
@@ -66,11 +66,8 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
         .take(DESCRIBED)
         .map(|finding| describe(name, input.cluster.store.is_some(), finding))
         .collect();
-    let message = format!(
-        "{}. To dismiss this, run kubectl annotate --overwrite pgc {name} {}={newest}",
-        sentences.join(". "),
-        keys::DISMISS_LOST_COMMITS
-    );
+    let command = Consent::LostCommits.offer(newest).render_command(name, &input.cluster.namespace);
+    let message = format!("{}. To dismiss this, run:\n{command}", sentences.join(". "));
     Some(Draft::new(HISTORY_COMPLETE, Status::False, Reason::CommitsLost, message))
 }
 

@@ -3,7 +3,7 @@
 use pgherd_core::agent_api::{ParameterFault, PoolName, lets_clients_change_roles};
 use pgherd_crds::{
     Reason,
-    names::keys,
+    consent::Consent,
     v1alpha1::{
         conditions::{POOLER_AVAILABLE, POOLER_SECURE, POOLS_HAVE_ROOM, READY, SPEC_FOLLOWED},
         postgres_cluster::PoolMode,
@@ -124,12 +124,8 @@ pub(super) fn find_refused_mode(input: &StatusInput<'_>) -> Option<Draft> {
         ))
     };
     let refused: String = cluster.poolers.iter().filter_map(describe).collect();
-    let message = format!(
-        "{refused}If all roles trust each other, accept the flaw: kubectl annotate pgc {} -n {} --overwrite {}={POOLER_FLAW}",
-        cluster.name,
-        cluster.namespace,
-        keys::ACCEPT_POOLER_FLAW
-    );
+    let command = Consent::PoolerFlaw.offer(POOLER_FLAW).render_command(&cluster.name, &cluster.namespace);
+    let message = format!("{refused}If all roles trust each other, accept the flaw:\n{command}");
     (!refused.is_empty()).then(|| Draft::new(SPEC_FOLLOWED, Status::False, Reason::PoolModeRefused, message))
 }
 

@@ -5,7 +5,7 @@ use pgherd_core::{
     agent_api::{Presence, Standing},
     backup::resume::ResumeBlocker,
 };
-use pgherd_crds::{Reason, names::keys, v1alpha1::conditions::RESTORED_ON_CREATE};
+use pgherd_crds::{Reason, consent::Consent, v1alpha1::conditions::RESTORED_ON_CREATE};
 
 use super::{Draft, StatusInput, Why, backup_healthy, why};
 use crate::{
@@ -24,14 +24,8 @@ pub(super) fn find_blocker(input: &StatusInput<'_>) -> Option<Why> {
     Some(match blocker {
         ResumeBlocker::InUse => why(Reason::ArchiveInUse, blocker.to_string()),
         ResumeBlocker::Doubt(doubt) => {
-            let command = format!(
-                "kubectl annotate pgc {} -n {} --overwrite {}={}",
-                cluster.name,
-                cluster.namespace,
-                keys::RESTORE_ANYWAY,
-                cluster.uid
-            );
-            why(Reason::RestoreInDoubt, format!("{doubt}. To restore anyway, run: {command}"))
+            let command = Consent::RestoreAnyway.offer(&cluster.uid).render_command(&cluster.name, &cluster.namespace);
+            why(Reason::RestoreInDoubt, format!("{doubt}. To restore anyway, run:\n{command}"))
         }
         _ => why(Reason::RestoreOnCreateBlocked, blocker.to_string()),
     })

@@ -198,7 +198,8 @@ fn the_report_of_an_earlier_database_says_when_it_ends_and_can_be_dismissed() {
         (condition(&status, "BackupHealthy").message.clone(), status.attention)
     };
     let (message, _) = annotate(None);
-    assert!(message.ends_with("do nothing: this report ends at about 2023-11-12T00:48:18Z"), "{message}");
-    assert!(annotate(Some("yes")).0.ends_with("its only value is dismiss"));
+    assert!(message.contains("do nothing: this report ends at about 2023-11-12T00:48:18Z."), "{message}");
+    assert!(message.ends_with("\nkubectl annotate pgc shop -n web --overwrite pgherd.dev/earlier-database=dismiss"));
+    assert!(annotate(Some("yes")).0.contains("its only value is dismiss."));
     assert_eq!(annotate(Some("dismiss")).1, None);
 }
