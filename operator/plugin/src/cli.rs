@@ -102,10 +102,20 @@ pub(crate) enum Verb {
     /// Explain what is wrong with a cluster, and which command helps
     #[command(after_help = "Example:\n  kubectl pgherd explain shop")]
     Explain(Named),
+    /// Show a loss that the cluster waits for, and accept it
+    #[command(
+        after_help = "Examples:\n  kubectl pgherd accept shop\n  kubectl pgherd accept shop BackupsFound --confirm shop"
+    )]
+    Accept {
+        #[command(flatten)]
+        change: Change,
+        /// The status word of the loss. It is needed with --confirm, and if there are several
+        word: Option<String>,
+    },
     /// Show what the sessions do and wait for, now or in the last day
     #[command(after_help = "Examples:\n  kubectl pgherd top shop\n  kubectl pgherd top shop --since 2h")]
     Top(Top),
-    /// List the last failovers, switchovers, restores, upgrades, moves and undos
+    /// List the last failovers and operations, such as rollouts, restores and upgrades
     #[command(after_help = "Example:\n  kubectl pgherd history shop")]
     History(Named),
     /// Check whether this Kubernetes would accept a cluster, and let it fail over

@@ -10,6 +10,7 @@ mod error;
 mod exec;
 mod json;
 mod objects;
+mod operations;
 mod progress;
 mod request;
 mod screens;
@@ -93,6 +94,7 @@ async fn dispatch(cli: &Cli, slot: &mut Option<Session>) -> Result<i32> {
         Some(Verb::Status { cluster, watch: true }) => show::watch(session.await?, &cluster.name).await,
         Some(Verb::Status { cluster, .. }) => show::one(session.await?, &cluster.name, screens::status).await,
         Some(Verb::Explain(cluster)) => show::one(session.await?, &cluster.name, screens::explain).await,
+        Some(Verb::Accept { change, word }) => verbs::accept::run(session.await?, change, word.as_deref()).await,
         Some(Verb::Check(call)) => check::run(session.await?, call).await,
         Some(Verb::Convert(call)) => verbs::convert::run(cli, call),
         Some(Verb::MoveIn(call)) => verbs::move_in::run(session.await?, call).await,

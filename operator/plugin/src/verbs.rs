@@ -1,5 +1,6 @@
 //! The verbs. One that changes something checks the user's right, then asks, then writes, then waits.
 
+pub(crate) mod accept;
 mod annotation;
 pub(crate) mod backup;
 pub(crate) mod backups;

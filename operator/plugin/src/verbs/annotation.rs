@@ -7,6 +7,7 @@ use crate::{
     cli::Change,
     error::{Error, Result},
     objects::Cluster,
+    operations::{Follower, Requested},
     request::Request,
     session::Session,
     terminal,
@@ -22,6 +23,20 @@ pub(super) struct Annotation {
 }
 
 impl Annotation {
+    /// Writes the annotation, and follows the operation that answers it.
+    pub(super) async fn request(
+        &self,
+        session: &Session,
+        change: &Change,
+        seen: &Cluster,
+        what: impl Requested,
+    ) -> Result<i32> {
+        let mut follower = None;
+        let judge =
+            |before: &Cluster, now: &Cluster| follower.get_or_insert_with(|| Follower::new(before)).look(now, &what);
+        self.carry_out(session, change, seen, judge).await
+    }
+
     /// `judge` gets the cluster as it was when the annotation was written, and as it is.
     pub(super) async fn carry_out(
         &self,

@@ -16,8 +16,13 @@ use crate::{
 
 /// Prints the patch and fails, if such a tool manages the cluster.
 pub(super) fn refuse_if_managed(session: &Session, cluster: &Cluster, request: &Request) -> Result<()> {
+    refuse_patch_if_managed(session, cluster, &request.build_patch(cluster))
+}
+
+/// The same for a patch that is no request.
+pub(super) fn refuse_patch_if_managed(session: &Session, cluster: &Cluster, patch: &Value) -> Result<()> {
     let Some(tool) = find_gitops(&cluster.json) else { return Ok(()) };
-    session.print_object(&request.build_patch(cluster))?;
+    session.print_object(patch)?;
     let name = cluster.name();
     Err(Error::Refused(format!("{tool} manages {name}, and could undo the change. Commit this patch instead.")))
 }

@@ -4,7 +4,7 @@ use pgherd_crds::{
     names::keys,
     v1alpha1::{
         conditions::{FAILOVER_BLOCKED, PRIMARY_AVAILABLE},
-        postgres_cluster::SwitchoverPhase,
+        postgres_cluster::{OperationKind, OperationPhase},
     },
 };
 
@@ -15,6 +15,7 @@ use crate::{
     diagnosis::{State, find_state},
     error::{Error, Result},
     objects::{Cluster, Text},
+    operations::{Requested, Seen},
     screens::{failovers::draw_election, members::describe_work},
     session::Session,
     terminal,
@@ -43,12 +44,7 @@ pub(crate) async fn run(session: &Session, change: &Change, pod: Option<&str>) -
         effect: format!("{primary} hands over to {}. Connections end.", pod.unwrap_or("the best replica")),
         loses_data: false,
     };
-    let mut is_answered = false;
-    let judge = |before: &Cluster, now: &Cluster| {
-        is_answered |= now.status.switchover != before.status.switchover;
-        judge_switchover(before, now, pod, is_answered)
-    };
-    annotation.carry_out(session, change, &cluster, judge).await
+    annotation.request(session, change, &cluster, Switchover { wanted: pod }).await
 }
 
 pub(crate) async fn force(session: &Session, change: &Change, pod: &str) -> Result<i32> {
@@ -94,20 +90,35 @@ fn warn_of_lost_slots(cluster: &Cluster, wanted: Option<&str>) -> Option<String>
     })
 }
 
-/// `status.switchover` tells of an earlier one until `is_answered`.
-fn judge_switchover(before: &Cluster, now: &Cluster, wanted: Option<&str>, is_answered: bool) -> Result<Step> {
-    let switchover = now.status.switchover.clone().unwrap_or_default();
-    match switchover.phase {
-        _ if now.status.term > before.status.term => judge_new_term(before, now, wanted),
-        SwitchoverPhase::Refused | SwitchoverPhase::Withdrawn if is_answered => {
-            Err(Error::Refused(switchover.message.text().to_owned()))
+struct Switchover<'a> {
+    wanted: Option<&'a str>,
+}
+
+impl Requested for Switchover<'_> {
+    const KIND: OperationKind = OperationKind::Switchover;
+
+    /// Another switchover may be waiting already.
+    fn is_answered_by(&self, seen: Seen<'_>) -> bool {
+        seen.cluster.status.switchover != seen.before.status.switchover
+    }
+
+    /// Once the role has moved, it only matters who has it, even if a failover came first.
+    fn judge(&self, seen: Seen<'_>) -> Result<Step> {
+        match seen.operation.phase {
+            _ if seen.cluster.status.term > seen.before.status.term => {
+                judge_new_term(seen.before, seen.cluster, self.wanted)
+            }
+            OperationPhase::Running => Ok(Step::Going(format!("{} hands over", seen.before.status.primary.text()))),
+            _ => seen.describe(|| format!("{} is the primary", seen.cluster.status.primary.text())),
         }
-        SwitchoverPhase::Waiting if is_answered => {
-            let work = describe_work(now.member(switchover.target.text())).map(|work| format!(" ({work})"));
-            Ok(Step::Going(format!("{}{}", switchover.message.text(), work.unwrap_or_default())))
+    }
+
+    fn judge_unanswered(&self, before: &Cluster, cluster: &Cluster) -> Result<Step> {
+        if cluster.status.term > before.status.term {
+            judge_new_term(before, cluster, self.wanted)
+        } else {
+            Ok(Step::Unanswered)
         }
-        SwitchoverPhase::Running => Ok(Step::Going(format!("{} hands over", before.status.primary.text()))),
-        _ => Ok(Step::Unanswered),
     }
 }
 
@@ -131,6 +142,7 @@ mod tests {
     use super::*;
     use crate::{
         objects::tests::typed,
+        operations::tests::look_at,
         screens::tests::{cluster, with},
     };
 
@@ -138,7 +150,7 @@ mod tests {
     fn an_earlier_answer_is_not_taken_for_ours() {
         for phase in ["Completed", "Refused"] {
             let before = with(cluster(), json!({"switchover": {"phase": phase}}));
-            assert_eq!(judge_switchover(typed(&before), typed(&before), None, false).unwrap(), Step::Unanswered);
+            assert_eq!(look_at(&[&before, &before], &Switchover { wanted: None }).unwrap(), Step::Unanswered);
         }
     }
 
@@ -158,7 +170,7 @@ mod tests {
     fn a_move_is_done_only_if_the_wanted_instance_serves() {
         let judge = |primary: &str, wanted| {
             let now = with(cluster(), json!({"term": 3, "primary": primary}));
-            judge_switchover(typed(&cluster()), typed(&now), wanted, true).map_err(|error| error.exit_code())
+            look_at(&[&cluster(), &now], &Switchover { wanted }).map_err(|error| error.exit_code())
         };
         assert_eq!(judge("old-1", None), Ok(Step::Done("old-1 is the primary".into())));
         assert_eq!(judge("old-0", None), Err(5));
@@ -171,7 +183,7 @@ mod tests {
             "switchover": {"phase": "Waiting", "target": "old-1", "message": "waiting"},
             "members": [{"pod": "old-1", "message": "warming its cache: 40%"}],
         });
-        let step = judge_switchover(typed(&cluster()), typed(&with(cluster(), status)), None, true).unwrap();
+        let step = look_at(&[&cluster(), &with(cluster(), status)], &Switchover { wanted: None }).unwrap();
         assert_eq!(step, Step::Going("waiting (warming its cache: 40%)".into()));
     }
 }

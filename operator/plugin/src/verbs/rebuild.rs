@@ -1,13 +1,8 @@
 //! `rebuild`: a new copy for a replica. Only the operator deletes volumes, after its own checks.
 
 use pgherd_crds::{
-    Reason,
     names::keys,
-    v1alpha1::{
-        conditions::REPLICAS_READY,
-        postgres_cluster::{MemberPhase::Known, MemberStatus, RequestStatus},
-        shared::Condition,
-    },
+    v1alpha1::postgres_cluster::{MemberStatus, OperationKind},
 };
 
 use super::{annotation::Annotation, require_instance};
@@ -15,8 +10,8 @@ use crate::{
     api::CLUSTERS,
     cli::Change,
     error::{Error, Result},
-    objects::{Cluster, Text},
-    screens::members::describe_work,
+    objects::Text,
+    operations::{Requested, Seen},
     session::Session,
     wait::Step,
 };
@@ -48,31 +43,29 @@ pub(crate) async fn run(session: &Session, change: &Change, pod: &str, delete_vo
     };
     let value = if loses_data { format!("{pod}:delete-volumes") } else { pod.to_owned() };
     let annotation = Annotation { key: keys::REBUILD, value, effect, loses_data };
-    annotation.carry_out(session, change, &cluster, |before, now| Ok(judge(before, now, pod))).await
+    annotation.request(session, change, &cluster, Rebuild { pod }).await
 }
 
 fn is_silent(member: Option<&MemberStatus>) -> bool {
     member.is_none_or(|member| SILENT.contains(&member.phase.as_str()))
 }
 
-fn judge(before: &Cluster, now: &Cluster, pod: &str) -> Step {
-    let member = now.member(pod);
-    if now.annotation(keys::REBUILD) == before.annotation(keys::REBUILD) {
-        return Step::Unanswered;
+struct Rebuild<'a> {
+    pod: &'a str,
+}
+
+impl Requested for Rebuild<'_> {
+    const KIND: OperationKind = OperationKind::Rebuild;
+
+    /// The instance may be getting a copy already, which the request replaces.
+    fn is_answered_by(&self, seen: Seen<'_>) -> bool {
+        seen.operation.target == self.pod
+            && seen.cluster.annotation(keys::REBUILD) != seen.before.annotation(keys::REBUILD)
     }
-    // Another replica may be broken too; the condition names each one that does not stream.
-    let is_named = |condition: &Condition| condition.message.split(' ').any(|word| word == pod);
-    let streams = member.is_some_and(|it| it.phase == Known(Reason::Replica))
-        && !now.condition(REPLICAS_READY, "False").is_some_and(is_named);
-    if streams && member.and_then(|it| it.member.given()) != before.member(pod).and_then(|it| it.member.given()) {
-        return Step::Done(format!("{pod} streams"));
+
+    fn judge(&self, seen: Seen<'_>) -> Result<Step> {
+        seen.describe(|| format!("{} streams", self.pod))
     }
-    // The operator's answer says what a silent instance waits for.
-    let is_ours =
-        |answer: &&RequestStatus| answer.annotation == keys::REBUILD && !before.status.requests.contains(answer);
-    let answer = now.status.requests.iter().find(is_ours).filter(|_| is_silent(member));
-    let answer = answer.map(|answer| answer.message.clone());
-    Step::of_member(member, answer.into_iter().chain(describe_work(member)).collect::<Vec<_>>().join("; "))
 }
 
 #[cfg(test)]
@@ -80,21 +73,21 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{
-        objects::tests::typed,
-        screens::tests::{cluster, set},
-    };
+    use crate::{objects::tests::typed, operations::Follower, screens::tests::cluster};
 
     #[test]
     fn a_rebuild_is_done_when_a_new_data_directory_streams() {
         let (mut before, mut now) = (cluster(), cluster());
         before["metadata"]["annotations"] = json!({keys::REBUILD: "old-1"});
-        assert_eq!(judge(typed(&before), typed(&before), "old-1"), Step::Unanswered);
-        assert_eq!(judge(typed(&before), typed(&now), "old-1"), Step::Going(String::new()));
-        now["status"]["members"][1]["member"] = json!("new");
-        let now = set(now, "ReplicasReady=False NotStreaming", 1, "0 of 1; old-1 does not stream from the primary yet");
-        assert_eq!(judge(typed(&before), typed(&now), "old-1"), Step::Going(String::new()));
-        let now = set(now, "ReplicasReady=False NotStreaming", 1, "1 of 2; old-10 is Pending");
-        assert_eq!(judge(typed(&before), typed(&now), "old-1"), Step::Done("old-1 streams".into()));
+        let mut follower = Follower::new(typed(&before));
+        let mut look = |cluster| follower.look(cluster, &Rebuild { pod: "old-1" }).unwrap();
+        assert_eq!(look(typed(&before)), Step::Unanswered);
+        now["status"]["requests"] =
+            json!([{"annotation": keys::REBUILD, "value": "old-1", "phase": "Accepted", "message": "begun"}]);
+        assert_eq!(look(typed(&now)), Step::Going("begun".into()));
+        now["status"]["members"][1] = json!({"pod": "old-1", "member": "new", "phase": "Starting"});
+        assert_eq!(look(typed(&now)), Step::Going(String::new()));
+        now["status"]["members"][1]["phase"] = json!("Replica");
+        assert_eq!(look(typed(&now)), Step::Done("old-1 streams".into()));
     }
 }

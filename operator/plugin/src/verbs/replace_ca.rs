@@ -2,8 +2,9 @@
 
 use jiff::Timestamp;
 use pgherd_crds::{
+    Reason,
     names::{CA_CONFIRMED, keys},
-    v1alpha1::postgres_cluster::{CaPhase, CaReplacementStatus},
+    v1alpha1::postgres_cluster::{CaPhase, CaReplacementStatus, OperationKind},
 };
 use serde_json::json;
 
@@ -12,9 +13,10 @@ use crate::{
     cli::Change,
     error::{Error, Result},
     objects::{Cluster, Text},
+    operations::{self, Requested, Seen},
     session::{Session, update},
     terminal,
-    wait::{self, Step},
+    wait::Step,
 };
 
 pub(crate) async fn run(session: &Session, change: &Change, finishes: bool) -> Result<i32> {
@@ -32,7 +34,7 @@ pub(crate) async fn run(session: &Session, change: &Change, finishes: bool) -> R
     terminal::confirm(change, &effect).await?;
     update(&session.api, name, |_| Ok(Some(patch.clone()))).await?;
     session.note_begun(name, &format!("kubectl pgherd status {name}"));
-    let cluster = wait::follow(session, CLUSTERS, name, async |cluster| Ok(judge(cluster, &value))).await?;
+    let cluster = operations::follow(session, &cluster, &Replacement { value: &value }).await?;
     if read_status(&cluster).phase != CaPhase::Completed {
         let next = session.style().command(&format!("kubectl pgherd replace-ca {name} --finish"));
         session.say(&format!(
@@ -62,13 +64,23 @@ fn read_status(cluster: &Cluster) -> CaReplacementStatus {
     cluster.status.ca_replacement.clone().unwrap_or_default()
 }
 
-fn judge(cluster: &Cluster, value: &str) -> Step {
-    let status = read_status(cluster);
-    match status.phase {
-        _ if status.name != value.trim_end_matches(CA_CONFIRMED) => Step::Unanswered,
-        CaPhase::AwaitingConfirmation if value.ends_with(CA_CONFIRMED) => Step::Unanswered,
-        CaPhase::AwaitingConfirmation => Step::Done("both CAs are trusted and published".to_owned()),
-        CaPhase::Completed => Step::Done("the old CA is withdrawn, and its sessions have ended".to_owned()),
-        phase => Step::Going(format!("{phase}: {}", status.message.text())),
+/// The value of the annotation.
+struct Replacement<'a> {
+    value: &'a str,
+}
+
+impl Requested for Replacement<'_> {
+    const KIND: OperationKind = OperationKind::CaReplacement;
+
+    fn is_answered_by(&self, seen: Seen<'_>) -> bool {
+        seen.operation.target == self.value.trim_end_matches(CA_CONFIRMED)
+    }
+
+    fn judge(&self, seen: Seen<'_>) -> Result<Step> {
+        match seen.find_blocker(Reason::AwaitingConfirmation) {
+            Some(_) if self.value.ends_with(CA_CONFIRMED) => Ok(Step::Unanswered),
+            Some(_) => Ok(Step::Done("both CAs are trusted and published".to_owned())),
+            None => seen.describe(|| "the old CA is withdrawn, and its sessions have ended".to_owned()),
+        }
     }
 }

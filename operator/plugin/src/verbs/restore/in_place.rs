@@ -5,7 +5,7 @@ use pgherd_crds::{
     Reason,
     v1alpha1::{
         conditions::{FAILOVER_BLOCKED, STALLED},
-        postgres_cluster::{RestorePhase, RestoreStatus},
+        postgres_cluster::{OperationKind, OperationPhase, RestoreStatus},
     },
 };
 
@@ -16,12 +16,12 @@ use crate::{
     diagnosis::{State, find_state},
     error::{Error, Result},
     objects::{Cluster, Text},
+    operations::{self, Requested, Seen},
     request::{Goal, Request},
-    screens::members::describe_work,
     session::Session,
     terminal, time,
     verbs::gitops::refuse_if_managed,
-    wait::{self, Step},
+    wait::Step,
 };
 
 pub(super) async fn run(session: &Session, change: &Change, cluster: &Cluster, goal: Goal) -> Result<i32> {
@@ -50,31 +50,39 @@ pub(super) async fn run(session: &Session, change: &Change, cluster: &Cluster, g
         (None, None, None) => format!("{name} stops, and LOSES what is not in the archive."),
     };
     terminal::confirm_loss(change, &effect).await?;
-    session.submit(cluster, &request).await?;
-    let look = async |cluster: &Cluster| judge(cluster, &id, &session.now());
-    session.finish(&wait::follow(session, CLUSTERS, name, look).await?)
+    let before = session.submit(cluster, &request).await?;
+    session.finish(&operations::follow(session, &before, &Restore { id: &id, now: &|| session.now() }).await?)
 }
 
-fn judge(cluster: &Cluster, id: &str, now: &Zoned) -> Result<Step> {
-    let Some(restore) = cluster.status.restore.as_ref().filter(|restore| restore.id == id) else {
-        let invalid = cluster.condition(STALLED, "True").filter(|stalled| stalled.reason == Reason::InvalidSpec);
-        return match invalid {
-            _ if cluster.spec.restore.as_ref().is_none_or(|asked| asked.id != id) => {
+struct Restore<'a> {
+    id: &'a str,
+    now: &'a dyn Fn() -> Zoned,
+}
+
+impl Requested for Restore<'_> {
+    const KIND: OperationKind = OperationKind::Restore;
+
+    fn is_answered_by(&self, seen: Seen<'_>) -> bool {
+        seen.operation.id.strip_prefix("restore-") == Some(self.id)
+    }
+
+    fn judge(&self, seen: Seen<'_>) -> Result<Step> {
+        match seen.find_blocker(Reason::RestoreRefused) {
+            Some(why) => Err(Error::Refused(why)),
+            None if seen.operation.phase == OperationPhase::Completed && find_state(seen.cluster) != State::Writes => {
+                Ok(Step::Going("waiting until commits work".to_owned()))
+            }
+            None => seen.describe(|| describe_end(seen.cluster, &(self.now)())),
+        }
+    }
+
+    fn judge_unanswered(&self, _: &Cluster, cluster: &Cluster) -> Result<Step> {
+        match cluster.condition(STALLED, "True").filter(|stalled| stalled.reason == Reason::InvalidSpec) {
+            _ if cluster.spec.restore.as_ref().is_none_or(|asked| asked.id != self.id) => {
                 Err(Error::Failed("spec.restore was changed meanwhile.".into()))
             }
             Some(invalid) => Err(Error::Refused(invalid.message.clone())),
             None => Ok(Step::Unanswered),
-        };
-    };
-    match &restore.phase {
-        RestorePhase::Refused | RestorePhase::Ignored => Err(Error::Refused(restore.message.text().to_owned())),
-        RestorePhase::Failed => Err(Error::Failed(format!("The restore has failed: {}", restore.message.text()))),
-        RestorePhase::Completed if find_state(cluster) == State::Writes => Ok(Step::Done(describe_end(cluster, now))),
-        RestorePhase::Completed => Ok(Step::Going("waiting until commits work".to_owned())),
-        phase => {
-            let general = restore.message.given().map_or_else(|| phase.as_str().to_lowercase(), String::from);
-            let member = cluster.member(restore.pod.text());
-            Ok(Step::of_member(member, describe_work(member).unwrap_or(general)))
         }
     }
 }
@@ -92,21 +100,20 @@ mod tests {
 
     use super::*;
     use crate::{
-        objects::tests::typed,
+        operations::tests::look_at,
         screens::tests::{cluster, now, with},
     };
 
     #[test]
     fn only_the_answer_to_our_id_counts() {
+        let before = cluster();
+        let judge = |cluster: &_, id| look_at(&[&before, cluster], &Restore { id, now: &now });
         let mut cluster = with(cluster(), json!({"restore": {"id": "a", "phase": "Completed"}}));
         cluster["spec"]["restore"] = json!({"id": "a", "target": {"time": "2026-12-18T01:50:53Z"}});
-        assert_eq!(
-            judge(typed(&cluster), "a", &now()).unwrap(),
-            Step::Done("old has what was committed by 02:50:53".into())
-        );
+        assert_eq!(judge(&cluster, "a").unwrap(), Step::Done("old has what was committed by 02:50:53".into()));
         cluster["spec"]["restore"]["id"] = json!("b");
-        assert_eq!(judge(typed(&cluster), "b", &now()).unwrap(), Step::Unanswered);
+        assert_eq!(judge(&cluster, "b").unwrap(), Step::Unanswered);
         cluster["status"]["restore"] = json!({"id": "b", "phase": "Failed", "message": "no such key"});
-        assert_eq!(judge(typed(&cluster), "b", &now()).unwrap_err().to_string(), "The restore has failed: no such key");
+        assert_eq!(judge(&cluster, "b").unwrap_err().to_string(), "The restore has failed: no such key");
     }
 }
