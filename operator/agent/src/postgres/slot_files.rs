@@ -1,15 +1,23 @@
 //! The replication slots in a data directory. With a setting that is too low for them PostgreSQL does not start.
 
 use std::{
-    fs::File,
+    collections::BTreeMap,
+    fs::{self, File},
     io::{self, Read},
     path::Path,
 };
 
 use pgherd_backup::headers::control::SLOT_DATABASE_AT;
-use pgherd_core::postgres::conf::KeptSlots;
+use pgherd_core::{agent_api::SlotState, postgres::conf::KeptSlots};
 
 use crate::volume::folders::read_entries;
+
+/// `SLOT_VERSION` of PostgreSQL 17 and later, and its place in a slot's file.
+const VERSION: (usize, u32) = (8, 5);
+/// The places of `persistency`, `invalidated` and `synced` of `ReplicationSlotPersistentData` in a file of that version.
+const PERSISTENCY_AT: usize = 84;
+const INVALIDATED_AT: usize = 104;
+const SYNCED_AT: usize = 193;
 
 /// A slot whose file can't be read counts as logical, which needs the higher `wal_level`.
 pub(super) fn observe_slots(pgdata: &Path) -> io::Result<KeptSlots> {
@@ -28,6 +36,23 @@ pub(crate) fn observe_logical_slots(pgdata: &Path) -> io::Result<Vec<String>> {
     }
     names.sort();
     Ok(names)
+}
+
+/// The logical slots of a standby that admits no session. None if a file can't be read, or has another version.
+pub(crate) fn observe_copies(pgdata: &Path) -> Option<BTreeMap<String, SlotState>> {
+    let read = |name: String| {
+        let file = fs::read(pgdata.join("pg_replslot").join(&name).join("state")).ok()?;
+        let number = |at: usize| Some(u32::from_ne_bytes(*file.get(at..)?.first_chunk()?));
+        number(VERSION.0).filter(|version| *version == VERSION.1)?;
+        let state = match (*file.get(SYNCED_AT)? != 0, number(PERSISTENCY_AT)?) {
+            _ if number(INVALIDATED_AT)? != 0 => SlotState::Invalid,
+            (true, 0) => SlotState::UsableCopy,
+            (true, _) => SlotState::PendingCopy,
+            (false, _) => SlotState::Local,
+        };
+        Some((name, state))
+    };
+    observe_logical_slots(pgdata).ok()?.into_iter().map(read).collect()
 }
 
 /// Each slot, and whether it is logical. A slot that is being created or dropped is left out.
@@ -50,8 +75,6 @@ fn read_is_logical(slot: &Path) -> io::Result<bool> {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     #[test]

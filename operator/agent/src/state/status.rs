@@ -19,7 +19,7 @@ use crate::{
         config::{Role, copies_slots, observe_altered_settings},
         own_access::OwnAccess,
         probe::{ReceiverSample, Sample},
-        slot_files::observe_logical_slots,
+        slot_files::{observe_copies, observe_logical_slots},
     },
     state::agent::Agent,
     volume::{folders::may_exist, inherited::read_text, local_state::LocalState, observe_scarcity, wal_dir},
@@ -113,7 +113,10 @@ pub fn show_sample(agent: &Agent, sample: &Sample) {
 }
 
 fn observe_slot_states(layout: &Layout, sample: &Sample) -> Option<BTreeMap<String, SlotState>> {
-    let mut slots = sample.logical_slots.clone()?;
+    let Some(mut slots) = sample.logical_slots.clone() else {
+        // A replica can admit no session for long after a restart. A rollout must still learn that a switchover keeps the slots.
+        return observe_copies(&layout.pgdata).filter(|_| sample.in_recovery);
+    };
     if !slots.is_empty() && !copies_slots(layout) {
         slots
             .values_mut()

@@ -1,11 +1,12 @@
 //! Failover slots over planned changes of the primary. These tests need PostgreSQL 17.
 
-use pgherd_core::cluster::register::Term;
+use pgherd_core::{agent_api::SlotState, cluster::register::Term};
 use pgherd_test_kit::again;
 
 use super::{PUBLISH, ask_to_stop, build_cluster, count_unconfirmed, insert, wait_clean_stop, wait_true};
 use crate::support::{
     Cluster, Instance,
+    rough::{SAVEPOINTS, begin_batch},
     takeover::{TIMEOUT, bring_up, claim, seal_all, session, streams, wait_for},
 };
 
@@ -65,4 +66,23 @@ async fn a_failover_slot_survives_two_switchovers_while_its_consumer_is_away() {
     for instance in all {
         instance.terminate().await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_that_admits_no_session_after_a_restart_still_reports_its_copy() {
+    if ran_with_postgres_17() {
+        return;
+    }
+    let cluster = build_cluster(2);
+    let mut all = bring_up(&cluster, 2).await;
+    let (replica, primary) = (all.pop().unwrap(), all.pop().unwrap());
+    publish_with_copy(&primary, &replica).await;
+    let _batch = begin_batch(&primary, &[&replica], SAVEPOINTS).await;
+    replica.terminate().await;
+    let replica = cluster.start("c-1", "c-1-again");
+    let status =
+        wait_for(&replica, "streaming without sessions", |it| streams(it) && it.health.lockout.is_some()).await;
+    assert_eq!(status.health.slots, Some([("feed".to_owned(), SlotState::UsableCopy)].into()));
+    replica.terminate().await;
+    primary.terminate().await;
 }
