@@ -18,7 +18,7 @@ for chart in charts/*/Chart.yaml; do
   [ "$(grep -cxE "(version|appVersion): $version" "$chart")" = 2 ] || fail "$chart is not of version $version: run \`make chart\`"
 done
 
-previous=$(sed -n 's/^## \([0-9.]*\)$/\1/p' CHANGELOG.md | sed -n 2p)
+previous=$(sed -nE 's/^## ([0-9.]+)(,.*)?$/\1/p' CHANGELOG.md | sed -n 2p)
 grep -qF "OLDEST_SUPPORTED: [u32; 3] = [${previous//./, }];" operator/core/src/agent_api/version.rs ||
   fail "the previous release in CHANGELOG.md is $previous: set OLDEST_SUPPORTED in operator/core/src/agent_api/version.rs to it"
 # These files explain stored data that only the release which wrote it can identify.

@@ -2,8 +2,8 @@
 //! earlier operator returns, and this one takes over again. A pooler and a migration have clients of their own meanwhile.
 
 mod following;
-mod old_defaults;
 mod pooled;
+mod records;
 mod stuck_archives;
 
 use std::{path::Path, time::Duration};
@@ -23,7 +23,7 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
-use self::{following::Following, old_defaults::OldDefaults, pooled::Pooled};
+use self::{following::Following, pooled::Pooled, records::Records};
 use crate::{
     object_store::{single, take_backup, wait_archived},
     scene::{claim, postmasters},
@@ -31,7 +31,7 @@ use crate::{
 
 const NAMESPACE: &str = "operator-upgrade";
 const NAMESPACES: [&str; 5] =
-    [NAMESPACE, stuck_archives::NAMESPACE, pooled::NAMESPACE, following::NAMESPACE, old_defaults::NAMESPACE];
+    [NAMESPACE, stuck_archives::NAMESPACE, pooled::NAMESPACE, following::NAMESPACE, records::NAMESPACE];
 const DIGEST: &str = "SELECT count(*) || ' ' || sum(hashtext(l::text)::bigint) FROM ledger l";
 /// For so long the new operator is watched for a restart that it must not make.
 const WATCH: Duration = Duration::from_secs(15);
@@ -84,8 +84,8 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     let backup_id = take_backup(&cluster, "earlier").await?;
     wait_archived(&cluster).await?;
 
-    let (pooled, following, old_defaults) =
-        tokio::try_join!(Pooled::prepare(client), Following::prepare(client), OldDefaults::prepare(client))?;
+    let (pooled, following, records) =
+        tokio::try_join!(Pooled::prepare(client), Following::prepare(client), Records::prepare(client))?;
 
     let check_after = async |what: &str| check_rows(&writer, what).await;
     writer.reset_gap().await?;
@@ -100,7 +100,7 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
         check_after("failover among the other version's agents").await?;
         restart(&cluster).await?;
         check_after("restart of all instances").await?;
-        tokio::try_join!(pooled.check(&former_poolers), following.check(), old_defaults.check(step))?;
+        tokio::try_join!(pooled.check(&former_poolers), following.check(), records.check(step))?;
         if step == "upgrade" {
             tokio::try_join!(stuck_archives::check(&forked), stuck_archives::check(&expired))?;
         }
@@ -108,7 +108,7 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     writer.stop().await?;
     following.finish().await?;
     restore(&cluster, &backup_id).await?;
-    for namespace in [stuck_archives::NAMESPACE, old_defaults::NAMESPACE] {
+    for namespace in [stuck_archives::NAMESPACE, records::NAMESPACE] {
         store::forget(&format!("{namespace}/")).await?;
     }
     store::forget(&format!("{NAMESPACE}/")).await
@@ -139,18 +139,15 @@ async fn check_rows(writer: &WriterPod, what: &str) -> Result<()> {
 
 /// No instance restarts for it, and a backup can be made of the other version's agents.
 async fn replace_operator(cluster: &Cluster, version: Option<&Path>, step: &str) -> Result<()> {
-    let before = (postmasters(NAMESPACE)?, cluster.status().await?.term);
+    let list_schedules = async || kubectl(NAMESPACE, &["get", "pgbs", "-o=name"]).await;
+    let (before, known) = ((postmasters(NAMESPACE)?, cluster.status().await?.term), list_schedules().await?);
     cluster::install_operator_of(version).await?;
     operators::wait_available().await?;
     let (reason, message) = cluster.wait_condition("InstancesCurrent", "False").await?;
     claim(reason == "RestartNeeded", || format!("InstancesCurrent says {reason}: {message}"))?;
     tokio::join!(take_backup(cluster, step), tokio::time::sleep(WATCH)).0?;
-    let schedules = kubectl(NAMESPACE, &["get", "pgbs", "-o=name"]).await?;
-    claim(schedules.trim().is_empty(), || format!("a cluster of the earlier operator has got {schedules} unasked"))?;
-    // An earlier operator's default may be mode `Off`, in which the failover that follows could lose rows.
-    if version.is_some() {
-        cluster.patch(json!({"spec": {"synchronous": {"mode": "Required"}}})).await?;
-    }
+    let schedules = list_schedules().await?;
+    claim(schedules == known, || format!("the schedules were {known}, and are {schedules}"))?;
     until("commits to wait for a replica", TIMEOUT, async || {
         let found = cluster.status().await?.synchronous.map_or(0, |synchronous| synchronous.effective);
         Ok(Polled::done_if(found == 1, || format!("they wait for {found}")))

@@ -37,6 +37,7 @@ spec:
   backup:
     objectStore: {endpoint: "https://minio.minio.svc:9000", bucket: backups, prefix: $PREFIX, credentialsSecretRef: {name: minio}, caSecretRef: {name: minio-ca}}
     encryption: $3
+    automatic: false
 END
   k wait --for=condition=Ready --timeout=5m "pgc/$1"
   sql "$1" "CREATE TABLE item (id serial PRIMARY KEY, name text)"

@@ -25,6 +25,10 @@ impl Pooled {
         let more = "  synchronous: {mode: Required, replicas: 1}\n  pooler: {mode: Transaction}\n";
         apply(NAMESPACE, &single("c", more).replace("instances: 1", "instances: 2")).await?;
         let cluster = Cluster::new(client, NAMESPACE, "c");
+        // The default image of 0.12.0 has this flaw, and a pooler in mode `Session` can't hide a switchover.
+        cluster
+            .patch(json!({"metadata": {"annotations": {"pgherd.dev/accept-pooler-flaw": "CVE-2026-145683"}}}))
+            .await?;
         cluster.wait_ready(2).await?;
         Ok(Self { cluster, writer: WriterPod::start_pooled(client, NAMESPACE, "c").await? })
     }

@@ -75,8 +75,6 @@ pub struct Preview {
     problems: Vec<String>,
     /// Settings that are valid, but have no effect.
     warnings: Vec<String>,
-    /// Always true. Only a plugin of 0.11.0 reads it.
-    has_judged_dependants: bool,
     /// What the operator creates, and the pods and claims that Kubernetes creates from that.
     objects: Vec<Value>,
     /// The merge patches of a failover, each with `apiVersion`, `kind`, `name`, `purpose` and `patch`.
@@ -94,7 +92,7 @@ pub fn run(args: OperatorArgs) -> Result<ExitCode, Box<dyn Error>> {
 }
 
 fn build_preview(question: &Question, settings: &Settings) -> Preview {
-    let mut preview = Preview { has_judged_dependants: true, ..Preview::default() };
+    let mut preview = Preview::default();
     let namespace = question.cluster.namespace().unwrap_or_default();
     if !settings.namespaces.is_empty() && !settings.namespaces.contains(&namespace) {
         let problem = format!(

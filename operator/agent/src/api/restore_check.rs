@@ -54,7 +54,7 @@ async fn check(agent: &Agent, question: &RestoreQuestion) -> Result<RestoreAnswe
         ..RecoveryQuestion::new(question.target.clone(), Timestamp::now())
     };
     let proven = match (prove_recovery(&store, &location, &asked).await, room) {
-        (Err(ProofError::NoRoom(needed)), Some(room)) if question.wants_shortage => {
+        (Err(ProofError::NoRoom(needed)), Some(room)) => {
             return Ok(RestoreAnswer::LacksRoom { total: room.size.saturating_sub(room.free).saturating_add(needed) });
         }
         (proven, _) => proven.map_err(|error| describe_chain(&error))?,

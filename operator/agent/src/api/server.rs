@@ -157,7 +157,6 @@ pub fn build_router(agent: Arc<Agent>, client: String) -> Router {
         .route("/v1/rebuild", post(post_rebuild))
         .route("/v1/restore-check", post(post_restore_check))
         .route("/v2/upgrade-check", post(post_upgrade_check))
-        .route("/v1/migration", post(post_migration))
         .route(MIGRATION_WITH_OPTIONS_PATH, post(post_migration))
         .route(CLIENTS_PATH, post(post_clients))
         .route(FORMER_SERVER_PATH, post(post_former_server))

@@ -105,7 +105,6 @@ impl Board {
             divergent: None,
             earlier_divergent: Vec::new(),
             follower: None,
-            can_retire: true,
             agent_version: Some(env!("CARGO_PKG_VERSION").to_owned()),
             resume: Some(ResumeStatus::default()),
             first_timeline: None,

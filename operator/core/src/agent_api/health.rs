@@ -34,7 +34,7 @@ pub struct Health {
     /// The instance may miss rows in trigram indexes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub other_processor: Option<OtherProcessor>,
-    /// None from agents of 0.11.0, which rebuild no indexes.
+    /// None until the agent has begun to look at the indexes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub indexes: Option<super::IndexReport>,
     /// How often a page of this data directory has failed its checksum.

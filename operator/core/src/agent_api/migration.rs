@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::postgres::roles::WantedRole;
 
-/// Where a [`MigrationRequest`] goes. An operator of 0.11.0 sends one without options to `/v1/migration`.
+/// Where a [`MigrationRequest`] goes.
 pub const MIGRATION_WITH_OPTIONS_PATH: &str = "/v2/migration";
 
 /// What the primary is to bring about. Asked again and again. No `Debug`: it holds passwords.

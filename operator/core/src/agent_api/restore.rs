@@ -17,10 +17,7 @@ pub struct RestoreQuestion {
     /// Whose history recovery follows; None for the one that was being written at a target's time, or else the present one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<TimelineId>,
-    /// Always true. Without it, an agent of 0.11.0 never answers [`RestoreAnswer::Searching`].
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub wants_progress: bool,
-    /// Always true. An operator of 0.11.0 does not send it, and can't read [`RestoreAnswer::LacksRoom`].
+    /// Always true. Without it, an agent of 0.12.0 never answers [`RestoreAnswer::LacksRoom`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wants_shortage: bool,
 }

@@ -359,9 +359,6 @@ pub struct InstanceStatus {
     /// Set on an instance of a standby cluster, and on a volume that such an instance has left.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follower: Option<FollowerStatus>,
-    /// Always true. Only an operator of 0.11.0 reads it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub can_retire: bool,
     /// What it has found out for `spec.backup.restoreOnCreate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resume: Option<ResumeStatus>,

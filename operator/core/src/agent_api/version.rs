@@ -5,7 +5,7 @@
 use super::InstanceStatus;
 
 /// The previous release. `make drift` compares it with the changelog.
-const OLDEST_SUPPORTED: [u32; 3] = [0, 11, 0];
+const OLDEST_SUPPORTED: [u32; 3] = [0, 12, 0];
 
 fn is_supported(version: &str) -> bool {
     version.split(['.', '-', '+']).map_while(|part| part.parse::<u32>().ok()).ge(OLDEST_SUPPORTED)
@@ -26,9 +26,9 @@ mod tests {
     #[test]
     fn versions_are_compared_by_their_numbers() {
         assert_eq!(
-            ["0.11.0", "0.11.1-rc.1", "0.12.0", "1.0.0", env!("CARGO_PKG_VERSION")].map(is_supported),
+            ["0.12.0", "0.12.1-rc.1", "0.13.0", "1.0.0", env!("CARGO_PKG_VERSION")].map(is_supported),
             [true; 5]
         );
-        assert_eq!(["0.10.0", "0.10.12", "0.9.0", ""].map(is_supported), [false; 4]);
+        assert_eq!(["0.11.0", "0.11.12", "0.9.0", ""].map(is_supported), [false; 4]);
     }
 }

@@ -28,7 +28,7 @@ pub const PRESENT_MS: i64 = 10_000;
 const REPORT_LASTS_MS: i64 = 20_000;
 /// Clients that give up soon are not met waiting by each look, so their queue counts as present for this long.
 const RETRY_LASTS_MS: i64 = 4_000;
-/// The version of a record. Release 0.11 has stored none, and ignores the fields that it does not know.
+/// The version of a record. The first format has none.
 const VERSION: u32 = 1;
 /// If PostgreSQL has not answered for this long, the history has a gap.
 const GAP_MS: i64 = 30_000;
@@ -43,7 +43,7 @@ const MAX_UNSAVED: usize = 60;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Record {
-    /// Zero if release 0.11 has written it.
+    /// Zero in the first format.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub version: u32,
     /// The beginning, in milliseconds since the Unix epoch.

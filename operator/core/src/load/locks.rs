@@ -57,7 +57,7 @@ pub struct LockQueue {
     pub root: Backend,
     /// How many sessions wait.
     pub waiting: usize,
-    /// Whether all waits were followed. Otherwise more sessions may wait. Release 0.11 has followed at most 100.
+    /// Whether all waits were followed. Otherwise more sessions may wait. The first format counts at most 100.
     pub is_exact: bool,
     /// The longest wait that is not harmless, in milliseconds.
     pub harmful_ms: u64,

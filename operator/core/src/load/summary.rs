@@ -118,7 +118,7 @@ pub struct Summary {
     /// The time that sessions spent right after a short statement, which is no load.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub just_ended: Vec<Share>,
-    /// None if the clients were idle, and in release 0.11.
+    /// None if the clients were idle, and in the first format.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub counters: Option<Counters>,
     /// For how many milliseconds commits waited for each replica.
@@ -229,7 +229,7 @@ impl Summary {
         summary
     }
 
-    /// The figures of the tables. Release 0.11 has stored only the whole reads.
+    /// The figures of the tables. The first format has only the whole reads.
     #[must_use]
     pub fn list_tables(&self) -> &[TableFigures] {
         if self.tables.is_empty() { &self.scans } else { &self.tables }

@@ -23,9 +23,6 @@ pub struct OtherProcessor {
     pub databases: Vec<String>,
 }
 
-/// What agents up to 0.11.0 record after primaries of two kinds. It fits no instance.
-pub const SEVERAL_KINDS: &str = "several kinds";
-
 /// What follows from a look at the catalogs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ProcessorVerdict {

@@ -104,13 +104,8 @@ impl Scene {
 }
 
 fn request(id: &str) -> RestoreRequest {
-    let question = RestoreQuestion {
-        backup_id: None,
-        target: RecoveryTarget::Latest,
-        timeline: None,
-        wants_progress: true,
-        wants_shortage: true,
-    };
+    let question =
+        RestoreQuestion { backup_id: None, target: RecoveryTarget::Latest, timeline: None, wants_shortage: true };
     RestoreRequest { id: id.into(), question }
 }
 

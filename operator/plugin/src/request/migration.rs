@@ -67,11 +67,10 @@ impl CutoverRequest {
     }
 }
 
-/// `status.migration`, if it is about the present spec. An operator of 0.11.0 does not say which spec that is.
+/// `status.migration`, if it is about the present spec.
 pub(crate) fn find_answer(cluster: &Cluster) -> Option<&MigrationStatus> {
     let status = cluster.status.migration.as_ref().filter(|_| !is_unread(cluster))?;
-    (status.observed_generation.is_none() || status.observed_generation >= cluster.metadata.generation)
-        .then_some(status)
+    (status.observed_generation >= cluster.metadata.generation).then_some(status)
 }
 
 /// A merge patch replaces a list, so this is the whole list. None if nothing is added.

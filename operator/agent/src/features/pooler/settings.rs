@@ -146,7 +146,7 @@ mod tests {
 
     use super::*;
 
-    /// The configuration is that of an operator of 0.10.0.
+    /// The configuration has only the required fields.
     fn render(target: &str, parameters: &Value, server: &str) -> String {
         let config = json!({"cluster": "shop", "namespace": "web", "target": target, "poolMode": "session", "parameters": parameters});
         let place = ListenAddress { folder: Path::new("/run/x"), address: "*", port: POSTGRES_PORT };

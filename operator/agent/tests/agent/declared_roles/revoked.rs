@@ -89,7 +89,7 @@ async fn an_upgrade_a_copy_and_a_restore_revoke_nothing_and_later_removals_count
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let restored = RecordAuthor { restored_at: Some("2027-01-01T00:00:00Z".into()), ..spec_of("copy") };
-    // An operator of 0.11.0 names no author.
+    // Without an author nothing is recorded, as in a database from before 0.12.0.
     apply_spec(&primary.agent, vec![with("dba", "SUPERUSER CREATEDB CREATEROLE REPLICATION BYPASSRLS pg_monitor")])
         .await;
     for (author, declared, left, is_named) in [

@@ -64,7 +64,7 @@ async fn access_outlasts_an_upgrade_and_a_copy_until_this_cluster_sees_it_leave(
     let cluster = Cluster::new(MemoryRegister::new(first_register()), 1);
     let primary = bring_up(&cluster, 1).await.pop().unwrap();
     let inside = run(&primary, "app", TABLES).await;
-    // An operator of 0.11.0 names no author.
+    // Without an author nothing is recorded, as in a database from before 0.12.0.
     apply_spec(&primary.agent, vec![WantedRole { databases: vec![database("app", Access::ReadOnly)], ..role("web") }])
         .await;
     for (author, access) in [

@@ -22,8 +22,7 @@ use super::{
 };
 
 pub fn request(id: &str, target: RecoveryTarget) -> RestoreRequest {
-    let question =
-        RestoreQuestion { backup_id: None, target, timeline: None, wants_progress: true, wants_shortage: true };
+    let question = RestoreQuestion { backup_id: None, target, timeline: None, wants_shortage: true };
     RestoreRequest { id: id.to_owned(), question }
 }
 

@@ -56,12 +56,7 @@ fn asks_for_upgrade(spec: &PostgresClusterSpec, upgrade: &PendingUpgrade) -> boo
 
 /// Only the id matters: the last valid spec begins no restore, and the register has the target of one that has begun.
 fn name_restore(id: &str) -> RestoreRequest {
-    let question = RestoreQuestion {
-        backup_id: None,
-        target: RecoveryTarget::Latest,
-        timeline: None,
-        wants_progress: true,
-        wants_shortage: true,
-    };
+    let question =
+        RestoreQuestion { backup_id: None, target: RecoveryTarget::Latest, timeline: None, wants_shortage: true };
     RestoreRequest { id: id.to_owned(), question }
 }

@@ -33,7 +33,7 @@ impl Execution<'_> {
         match &check.question {
             Question::Restore(request) => {
                 let reply = self.agents.check_restore(&address, &request.question).await;
-                let answer = read_reply(pod, reply, RestoreAnswer::Refused);
+                let answer = read_reply(pod, reply);
                 let capacity = self.observed.capacities.get(&pod.name).copied();
                 let answer = answer.map(|answer| judge_room(self.cluster, capacity, answer));
                 memory.restore = match answer.filter(|answer| *answer != RestoreAnswer::Checking) {
@@ -49,7 +49,7 @@ impl Execution<'_> {
             Question::Upgrade { question, image } => {
                 let answer = if pod.helper_images.contains(image) {
                     let reply = self.agents.check_upgrade(&address, question).await;
-                    read_reply(pod, reply, UpgradeAnswer::Refused).filter(|answer| *answer != UpgradeAnswer::Checking)
+                    read_reply(pod, reply).filter(|answer| *answer != UpgradeAnswer::Checking)
                 } else {
                     self.provide_helper(pod, image).await.err().map(UpgradeAnswer::Refused)
                 };
@@ -109,18 +109,11 @@ impl Execution<'_> {
 }
 
 /// None where the question did not arrive: the next reconcile asks again.
-fn read_reply<A>(pod: &ObservedPod, reply: Result<A, AgentCallError>, refused: fn(String) -> A) -> Option<A> {
-    match reply {
-        Ok(answer) => Some(answer),
-        // An instance whose pod was not restarted since pgherd was upgraded.
-        Err(AgentCallError::Refused { status: 404, .. }) => {
-            Some(refused(format!("{} runs an earlier version of pgherd: {RESTART}", pod.name)))
-        }
-        Err(error) => {
-            tracing::warn!(pod = pod.name, error = error_chain(&error), "failed to ask about a restore or an upgrade");
-            None
-        }
-    }
+fn read_reply<A>(pod: &ObservedPod, reply: Result<A, AgentCallError>) -> Option<A> {
+    let warn = |error: &AgentCallError| {
+        tracing::warn!(pod = pod.name, error = error_chain(error), "failed to ask about a restore or an upgrade");
+    };
+    reply.inspect_err(warn).ok()
 }
 
 /// It has no owner: a backup outlives its cluster.

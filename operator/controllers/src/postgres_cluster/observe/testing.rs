@@ -115,7 +115,6 @@ pub(crate) fn empty_agent(ordinal: u32) -> InstanceStatus {
         divergent: None,
         earlier_divergent: Vec::new(),
         follower: None,
-        can_retire: true,
         agent_version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         resume: Some(pgherd_core::agent_api::ResumeStatus::default()),
         first_timeline: None,

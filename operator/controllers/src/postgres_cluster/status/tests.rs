@@ -180,35 +180,11 @@ fn what_refuses_an_instance_its_pod_is_told_and_what_is_waited_for_is_told_once(
 }
 
 #[test]
-fn collations_of_another_version_are_told_until_the_primary_says_that_they_are_none() {
-    let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
-    let mut with = |stale: Option<&[&str]>| {
-        if let Some(status) = &mut setup.observed.pods[0].answer {
-            status.stale_collations = stale.map(|names| names.iter().map(|name| (*name).to_owned()).collect());
-        }
-        let status = setup.next();
-        let found = status.conditions.iter().find(|condition| condition.type_ == "CollationsCurrent");
-        found.map(|condition| (condition.status.clone(), condition.message.clone()))
-    };
-    assert_eq!((with(None), with(Some(&[]))), (None, None));
-    let told = with(Some(&["app (made with 2.31, now 2.36)"])).unwrap();
-    assert!(told.0 == "False" && told.1.contains("app (made with 2.31, now 2.36)"), "{told:?}");
-    assert!(told.1.ends_with("REFRESH COLLATION VERSION"), "{told:?}");
-    assert_eq!(with(None), Some(told), "while a new primary has not looked yet");
-    let told = with(Some(&["app (made with 2.41, now no version)"])).unwrap();
-    assert!(told.1.contains("then UPDATE pg_database SET datcollversion"), "{told:?}");
-    assert_eq!(with(Some(&[])), None);
-}
-
-#[test]
-fn a_replica_on_another_kind_of_processor_is_reported_like_another_sort_order() {
+fn another_kind_of_processor_counts_as_another_sort_order() {
     let mut setup = StatusSetup::new(MINIMAL, settled(at(1), "1", 1));
     let other = serde_json::json!({"madeOn": "amd64", "now": "arm64", "databases": ["app"]});
     setup.observed.pods[0].answer.as_mut().unwrap().stale_collations = Some(Vec::new());
     setup.observed.pods[1].answer.as_mut().unwrap().health.other_processor = serde_json::from_value(other).unwrap();
-    let told =
-        setup.next().conditions.into_iter().find(|condition| condition.reason == "ReindexNeeded").unwrap().message;
-    assert!(told.starts_with("shop-1 runs on arm64, but the trigram indexes of app were made on amd64"), "{told}");
     let [primary, replica] = [0, 1].map(|index| setup.observed.pods[index].status().unwrap());
     assert_eq!(replica.find_other_order(primary).unwrap(), "app (made on amd64, now arm64)");
 }

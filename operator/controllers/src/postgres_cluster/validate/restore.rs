@@ -37,12 +37,7 @@ pub(super) fn validate_restore(spec: &PostgresClusterSpec, problems: &mut Proble
         );
     }
     let target = validate_target(restore.target.as_ref(), &format!("{FIELD}.target"), problems);
-    let question = RestoreQuestion {
-        backup_id,
-        target,
-        timeline: restore.timeline.map(TimelineId),
-        wants_progress: true,
-        wants_shortage: true,
-    };
+    let question =
+        RestoreQuestion { backup_id, target, timeline: restore.timeline.map(TimelineId), wants_shortage: true };
     Some(RestoreRequest { id: id.clone(), question })
 }

@@ -129,7 +129,7 @@ mod tests {
         let register = json!({"term": 2, "sealTerm": 2, "holder": {"pod": "c-0", "podUid": "u"}, "systemId": "7"});
         let register: Register = serde_json::from_value(register).unwrap();
         let primary = json!({"pod": "c-0", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Primary",
-            "postgresUp": true, "isPrimary": true, "term": 2, "sealedTerm": 2, "systemId": "7", "agentVersion": "0.11.0"});
+            "postgresUp": true, "isPrimary": true, "term": 2, "sealedTerm": 2, "systemId": "7", "agentVersion": "0.12.0"});
         let primary: InstanceStatus = serde_json::from_value(primary).unwrap();
         for (content, system_id, kept_folder, may_go) in [
             (VolumeContent::Data, Some("7"), None, true),
@@ -166,7 +166,7 @@ mod tests {
             let tail = json!({"timeline": 1, "fromLsn": "0/1", "toLsn": "0/2", "lost": lost, "custody": stored_in});
             let own = json!({"pod": "c-1", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Failed", "postgresUp": false,
                 "isPrimary": false, "term": term, "sealedTerm": term, "systemId": "7", "content": "data", "earlierDivergent": [tail],
-                "agentVersion": "0.11.0"});
+                "agentVersion": "0.12.0"});
             let own: InstanceStatus = serde_json::from_value(own).unwrap();
             let pods = [("c-1", PodView { uid: "u", status: Some(&own) })].into();
             validate_content(&ClusterView { register: &register, pods }, "c-1")
@@ -218,9 +218,9 @@ mod tests {
             validate_content(&ClusterView { register: &register, pods }, "c-1")
         };
         assert_eq!(
-            [None, Some("0.10.0")].map(decide),
+            [None, Some("0.11.0")].map(decide),
             [Err(RemovalError::AgentOutdated), Err(RemovalError::AgentOutdated)]
         );
-        assert_eq!(decide(Some("0.11.0")), Ok(()));
+        assert_eq!(decide(Some("0.12.0")), Ok(()));
     }
 }

@@ -137,7 +137,7 @@ pub struct WantedRole {
     pub in_roles: Vec<String>,
     /// Its databases, but for those with [`Access::Connect`].
     pub databases: Vec<WantedDatabase>,
-    /// Its databases with [`Access::Connect`]. Agents of 0.11.0 could not read a request that had them in `databases`.
+    /// Its databases with [`Access::Connect`]. Programs of 0.12.0 expect them apart from `databases`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub connects_to: Vec<WantedDatabase>,
     /// It was asked for by somebody who may not make superusers: it must be an ordinary role, and stay one.

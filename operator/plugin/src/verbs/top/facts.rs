@@ -80,7 +80,7 @@ fn list_stale(instance: &InstanceLoad) -> impl Iterator<Item = &TableFigures> {
     instance.summary.tables.iter().filter(|it| it.stale_rows > 0).take(TABLES)
 }
 
-/// Adds the same facts to the instance's JSON. What an agent of release 0.11 has not collected is null.
+/// Adds the same facts to the instance's JSON. What a record of the first format lacks is null.
 pub(super) fn add_to_json(instance: &InstanceLoad, mut entry: Value) -> Value {
     let (summary, counters) = (&instance.summary, instance.summary.counters.unwrap_or_default());
     let table = |it: &TableFigures, key: &str, count: u64| json!({"database": it.table.database, "schema": it.table.schema, "table": it.table.name, "rows": it.rows, key: count});

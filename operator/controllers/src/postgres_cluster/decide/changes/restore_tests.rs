@@ -34,13 +34,8 @@ restore: {id: one}
 "#;
 
 fn request() -> RestoreRequest {
-    let question = RestoreQuestion {
-        backup_id: None,
-        target: RecoveryTarget::Latest,
-        timeline: None,
-        wants_progress: true,
-        wants_shortage: true,
-    };
+    let question =
+        RestoreQuestion { backup_id: None, target: RecoveryTarget::Latest, timeline: None, wants_shortage: true };
     RestoreRequest { id: "one".into(), question }
 }
 

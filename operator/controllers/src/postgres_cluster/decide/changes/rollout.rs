@@ -7,7 +7,6 @@ mod failure;
 mod instances;
 mod memory;
 mod message;
-mod old_agent;
 mod primary;
 mod resize;
 mod volumes;
@@ -95,7 +94,7 @@ impl RolloutPlanner<'_> {
         if !is_stopped && status.phase == RolloutPhase::Stopped {
             status = RolloutStatus { phase: RolloutPhase::Running, started_at: None, refused: Map::new(), ..status };
         }
-        if !is_stopped && status.phase == RolloutPhase::Completed && !is_due(cluster, self.input.observed, &status) {
+        if !is_stopped && status.phase == RolloutPhase::Completed && !is_due(cluster, &status) {
             return Some(RolloutStatus { generation: cluster.generation, ..status });
         }
         let step = self.find_step(&status);
@@ -356,9 +355,9 @@ pub(super) fn kind_of_rollout(observed: &Observed) -> Change {
     }
 }
 
-/// Whether another rollout begins: the spec has changed, or the primary can't do without the present agent.
-pub(super) fn is_due(cluster: &ValidatedCluster, observed: &Observed, status: &RolloutStatus) -> bool {
-    old_agent::is_in_the_way(cluster, observed) || find_wanted(cluster, status) != status.worked
+/// Whether another rollout begins, because the spec has changed.
+pub(super) fn is_due(cluster: &ValidatedCluster, status: &RolloutStatus) -> bool {
+    find_wanted(cluster, status) != status.worked
 }
 
 /// What [`RolloutStatus::worked`] is once all instances run with the spec.

@@ -16,7 +16,7 @@ use crate::postgres_cluster::{
         volumes::VolumeChange,
     },
     test_support::{cluster, validated},
-    validate::{PendingUpgrade, ValidatedCluster, rolled::find_rolled_fields},
+    validate::{ValidatedCluster, rolled::find_rolled_fields},
 };
 
 const SPEC: &str = "instances: 3, storage: {size: 10Gi}";
@@ -299,23 +299,6 @@ fn a_volume_is_replaced_only_while_another_instance_serves_and_never_for_want_of
     }
     assert_eq!(restarted_for_volumes(&[1], Some(Reason::Unschedulable)), [""; 0]);
     assert_eq!(restarted_for_volumes(&[1], Some(Reason::CrashLoopBackOff)), ["shop-1"]);
-}
-
-#[test]
-fn only_a_single_instance_gets_the_present_agent_before_a_major_upgrade() {
-    let mut cluster = Cluster::new("");
-    (cluster.seen.template.revision, cluster.seen.template.images) = (Some("r2".into()), vec![Some("new".into())]);
-    cluster.seen.pods[0].images = vec![Some("old".into())];
-    assert_eq!(cluster.reconciles(10).changes.turn.running, None);
-    let (image, image_before, rolled_before) = Default::default();
-    let upgrade = PendingUpgrade { version: 18, goes_back: false, image, image_before, rolled_before };
-    for _ in 0..20 {
-        cluster.reconcile(|cluster| cluster.upgrade = Some(upgrade.clone()));
-    }
-    assert_eq!(cluster.restarted, [""; 0], "the restart could move the primary");
-    let turn =
-        cluster.reconcile(|cluster| (cluster.instances, cluster.upgrade) = (1, Some(upgrade.clone()))).changes.turn;
-    assert_eq!(turn.running, Some(Change::Rollout));
 }
 
 #[test]

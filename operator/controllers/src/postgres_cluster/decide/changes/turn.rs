@@ -27,7 +27,7 @@ pub fn find_turn(cluster: &ValidatedCluster, observed: &Observed) -> Turn {
     let stages = [
         (Change::Hibernation, stage_of_hibernation(cluster, observed)),
         (Change::Restore, register.and_then(|register| stage_of_restore(cluster, register))),
-        (kind_of_rollout(observed), stage_of_rollout(cluster, observed)),
+        (kind_of_rollout(observed), stage_of_rollout(cluster)),
         (Change::Upgrade, register.and_then(|register| stage_of_upgrade(cluster, &observed.view_over(register)))),
         (Change::Migration, stage_of_migration(cluster)),
         (Change::Retirement, (cluster.demoted && cluster.instances > 0).then_some(ChangeStage::Asked)),
@@ -68,11 +68,11 @@ fn stage_of_restore(cluster: &ValidatedCluster, register: &Register) -> Option<C
     }
 }
 
-fn stage_of_rollout(cluster: &ValidatedCluster, observed: &Observed) -> Option<ChangeStage> {
+fn stage_of_rollout(cluster: &ValidatedCluster) -> Option<ChangeStage> {
     let known = cluster.status.rollout.as_ref()?;
     match known.phase {
         _ if cluster.requests.restart.is_some() => Some(ChangeStage::Asked),
-        RolloutPhase::Completed => is_due(cluster, observed, known).then_some(ChangeStage::Asked),
+        RolloutPhase::Completed => is_due(cluster, known).then_some(ChangeStage::Asked),
         RolloutPhase::Running => Some(ChangeStage::Asked),
         _ if is_waiting(&cluster.status, Change::Rollout) || is_waiting(&cluster.status, Change::VolumeChange) => {
             Some(ChangeStage::Asked)

@@ -1,27 +1,16 @@
 //! The condition `CollationsCurrent`.
 
-use pgherd_core::{
-    agent_api::{IndexRepair, InstanceStatus},
-    postgres::processor::{OtherProcessor, SEVERAL_KINDS, render_forget},
-};
+use pgherd_core::agent_api::{IndexRepair, InstanceStatus};
 use pgherd_crds::{Reason, v1alpha1::conditions::COLLATIONS_CURRENT};
 
 use super::{Draft, StatusInput, name_some};
 use crate::condition::Status;
 
-const REFRESH: &str = "ALTER DATABASE … REFRESH COLLATION VERSION";
-/// PostgreSQL refuses [`REFRESH`] where only one of the two images has a version.
-const RECORD: &str = "UPDATE pg_database SET datcollversion = pg_database_collation_actual_version(oid) \
-    WHERE datname = current_database()";
-
 /// None where nothing is known to differ: it is worth no line then.
 pub(super) fn collations_current(input: &StatusInput<'_>) -> Option<Draft> {
     let primary = input.holder_status().filter(|status| status.is_primary);
     // The outer None means that the primary has not looked yet.
-    let of_primary = primary.and_then(|primary| match &primary.health.indexes {
-        Some(report) => report.repair.as_ref().map(describe_repair),
-        None => primary.stale_collations.as_deref().map(advise_reindex),
-    });
+    let of_primary = primary.and_then(|primary| primary.health.indexes.as_ref()?.repair.as_ref()).map(describe_repair);
     // A standby cluster has no primary, so only its replicas can tell.
     let is_following =
         input.observed.pods.iter().filter_map(|pod| pod.status()).any(|it| it.follower.is_some() && it.postgres_up);
@@ -62,9 +51,7 @@ fn describe_repair(repair: &IndexRepair) -> Option<(Reason, String)> {
 
 /// A replica counts too, because clients read from it.
 fn describe_instance(status: &InstanceStatus) -> Option<(Reason, String)> {
-    let Some(report) = &status.health.indexes else {
-        return status.health.other_processor.as_ref().map(|other| advise_one_processor(&status.pod, other));
-    };
+    let report = status.health.indexes.as_ref()?;
     let message = format!(
         "{} has another sort order or kind of processor than the one that built the indexes of {}, so its queries may miss rows. Give \
          it the image and the processor of the primary, or make it the primary, which then rebuilds them",
@@ -72,27 +59,4 @@ fn describe_instance(status: &InstanceStatus) -> Option<(Reason, String)> {
         name_some(&report.unfitting_databases)
     );
     (!report.unfitting_databases.is_empty()).then_some((Reason::ReindexNeeded, message))
-}
-
-/// An agent up to 0.11.0 leaves the work to the user.
-fn advise_reindex(stale: &[String]) -> Option<(Reason, String)> {
-    let refresh = if stale.iter().any(|database| database.contains("no version")) { RECORD } else { REFRESH };
-    let message = format!(
-        "the image sorts text differently than when the indexes of {} were made, so queries may miss rows: run REINDEX DATABASE, \
-         then {refresh}",
-        name_some(stale)
-    );
-    (!stale.is_empty()).then_some((Reason::ReindexNeeded, message))
-}
-
-/// The same for its trigram indexes.
-fn advise_one_processor(pod: &str, OtherProcessor { made_on, now, databases }: &OtherProcessor) -> (Reason, String) {
-    let when = if made_on == SEVERAL_KINDS { "After that".to_owned() } else { format!("If that is {now}") };
-    let message = format!(
-        "{pod} runs on {now}, but the trigram indexes of {} were made on {made_on}, so queries may miss rows. Move all instances \
-         to one kind of processor. {when}, run REINDEX DATABASE, then {}",
-        name_some(databases),
-        render_forget()
-    );
-    (Reason::ReindexNeeded, message)
 }

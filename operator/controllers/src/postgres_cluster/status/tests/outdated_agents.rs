@@ -16,7 +16,7 @@ fn upgraded(outdated: &[usize]) -> StatusSetup {
     setup.next();
     setup.observed.template.revision = Some("r2".to_owned());
     for pod in &mut setup.observed.pods {
-        pod.answer.as_mut().unwrap().agent_version = Some("0.11.0".to_owned());
+        pod.answer.as_mut().unwrap().agent_version = Some("0.12.0".to_owned());
     }
     outdated.iter().for_each(|ordinal| make_outdated(&mut setup.observed.pods[*ordinal]));
     setup

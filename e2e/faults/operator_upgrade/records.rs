@@ -1,4 +1,5 @@
-//! A cluster that relies on the defaults of the earlier operator keeps its clients and its rights, and gets its first backup.
+//! What the earlier operator has recorded still counts: a cluster keeps the clients that it had before a policy restricted it, and a
+//! role loses exactly the rights that were declared.
 
 use kube::Client;
 use pgherd_e2e::{
@@ -15,24 +16,23 @@ use serde_json::{Value, json};
 use super::restart;
 use crate::{object_store::single, scene::claim};
 
-pub(super) const NAMESPACE: &str = "upgrade-defaults";
+pub(super) const NAMESPACE: &str = "upgrade-records";
 const DENY_INGRESS: &str = "{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: deny}, \
     spec: {podSelector: {}, policyTypes: [Ingress]}}";
-/// The first three rights have left the declaration under the earlier operator. The last one was granted by hand.
+/// The first three rights are declared only under the earlier operator. The last one was granted by hand.
 const RIGHTS: &str = "SELECT rolcreatedb, pg_has_role(oid, 'pg_monitor', 'MEMBER'), has_table_privilege(oid, 'notes', 'SELECT'), \
     has_table_privilege(oid, 'notes', 'INSERT') FROM pg_roles WHERE rolname = 'reader'";
 
-pub(super) struct OldDefaults {
+pub(super) struct Records {
     cluster: Cluster,
     /// A client that no NetworkPolicy names.
     toolbox: Toolbox,
 }
 
-impl OldDefaults {
+impl Records {
     pub(super) async fn prepare(client: &Client) -> Result<Self> {
         store::forget(&format!("{NAMESPACE}/")).await?;
         store::provide_credentials(client, NAMESPACE).await?;
-        apply(NAMESPACE, DENY_INGRESS).await?;
         apply(NAMESPACE, &single("c", &format!("  backup:\n{}", store::object_store_yaml(4)))).await?;
         let cluster = Cluster::new(client, NAMESPACE, "c");
         cluster.wait_ready(1).await?;
@@ -42,17 +42,17 @@ impl OldDefaults {
             "databases": [{"name": "app", "access": "ReadOnly"}]});
         prepared.declare(reader, "granted").await?;
         psql(NAMESPACE, "c-0", "app", "GRANT INSERT ON notes TO reader").await?;
-        prepared.check_access("removal").await?;
-        let backups = kubectl(NAMESPACE, &["get", "pgb", "-o=name"]).await?;
-        claim(backups.trim().is_empty(), || format!("the earlier operator has made {backups}")).map(|()| prepared)
+        prepared.check_rights("grant", "t|t|t|t").await?;
+        apply(NAMESPACE, DENY_INGRESS).await?;
+        Ok(prepared)
     }
 
     /// Checks the cluster with the agent that it has, and then with that of the present operator.
     pub(super) async fn check(&self, step: &str) -> Result<()> {
         self.check_access(step).await?;
-        until("exactly one backup, which is complete", TIMEOUT, async || {
+        until("the automatic backups to be complete", TIMEOUT, async || {
             let phases = kubectl(NAMESPACE, &["get", "pgb", "-o=jsonpath={.items[*].status.phase}"]).await?;
-            Ok(Polled::done_if(phases == "Completed", || phases))
+            Ok(Polled::done_if(phases.split(' ').all(|phase| phase == "Completed"), || phases))
         })
         .await?;
         restart(&self.cluster).await?;
@@ -61,13 +61,17 @@ impl OldDefaults {
 
     async fn check_access(&self, step: &str) -> Result<()> {
         self.declare(json!({"name": "reader"}), step).await?;
-        let rights = psql(NAMESPACE, "c-0", "app", RIGHTS).await?;
-        claim(rights == "t|t|t|t", || format!("after the {step}, the role's rights are {rights}"))?;
+        self.check_rights(step, "f|f|f|t").await?;
         until("the client to read its row", TIMEOUT, async || {
             let rows = self.toolbox.app_psql("rw", "", "TABLE notes").await?;
             Ok(Polled::done_if(rows == "42", || rows))
         })
         .await
+    }
+
+    async fn check_rights(&self, step: &str, expected: &str) -> Result<()> {
+        let rights = psql(NAMESPACE, "c-0", "app", RIGHTS).await?;
+        claim(rights == expected, || format!("after the {step}, the role's rights are {rights}"))
     }
 
     /// Declares the reader, and a new role that is named after the step. That role shows that the declaration was applied.
