@@ -32,6 +32,7 @@ use crate::{
             BuildInput, Live, Resources, build_resources,
             config_map::INSTANCE_JSON,
             pooler::PoolerResources,
+            rbac::WorkloadRights,
             relay::RelayResources,
             secrets::{AppRole, build_app_secret, build_ca_secret, build_tls_secret},
         },
@@ -177,15 +178,9 @@ fn add_cluster(
     objects.extend(cluster.monitoring.iter().filter(|it| it.pod_monitor).map(|_| json!(build_pod_monitor(cluster))));
     objects.push(json!(stateful_set));
     add_instance(objects, &stateful_set, &names::pod(&cluster.name, 0));
-    for PoolerResources { target: _, deployment, account, role, role_binding, config_map, service, budget } in poolers {
-        objects.extend([
-            json!(account),
-            json!(role),
-            json!(role_binding),
-            json!(config_map),
-            json!(service),
-            json!(budget),
-        ]);
+    for PoolerResources { target: _, deployment, rights, config_map, service, budget } in poolers {
+        objects.extend(list_rights(&rights));
+        objects.extend([json!(config_map), json!(service), json!(budget)]);
         objects.push(json!(deployment));
         let (owner, name) = (json!(deployment), format!("{}-check", deployment.name_any()));
         objects.extend(deployment.spec.map(|spec| build_pod(&spec.template, &name, &owner)));
@@ -195,11 +190,19 @@ fn add_cluster(
 }
 
 fn list_relay_objects(relay: RelayResources) -> Vec<Value> {
-    let RelayResources { daemon_set, account, role, role_binding, services } = relay;
+    let RelayResources { daemon_set, rights, services } = relay;
     let (owner, name) = (json!(daemon_set), format!("{}-check", daemon_set.name_any()));
     let pod = daemon_set.spec.map(|spec| build_pod(&spec.template, &name, &owner));
-    let single = [json!(account), json!(role), json!(role_binding), owner];
-    single.into_iter().chain(services.iter().map(|service| json!(service))).chain(pod).collect()
+    list_rights(&rights)
+        .into_iter()
+        .chain([owner])
+        .chain(services.iter().map(|service| json!(service)))
+        .chain(pod)
+        .collect()
+}
+
+fn list_rights(rights: &WorkloadRights) -> [Value; 3] {
+    [json!(rights.account), json!(rights.role), json!(rights.role_binding)]
 }
 
 /// The claims and the pod that the StatefulSet's controller makes for one instance.

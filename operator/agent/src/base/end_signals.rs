@@ -1,8 +1,13 @@
 //! The signals by which a container is told to end. An image can name another one than SIGTERM: that of `postgres` names SIGINT.
 
-use std::io;
+use std::{io, time::Duration};
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::{
+    signal::unix::{Signal, SignalKind, signal},
+    time::{Instant, sleep},
+};
+
+const POLL: Duration = Duration::from_millis(100);
 
 /// Process 1 of a container ends by no signal that it does not ask for.
 pub struct EndSignals([Signal; 3]);
@@ -23,4 +28,19 @@ impl EndSignals {
             _ = quit.recv() => {}
         }
     }
+}
+
+/// Returns when a pod that ends has had no client for `idle`, or when it can't tell.
+pub async fn await_no_clients<E, F: Future<Output = Result<bool, E>>>(
+    idle: Duration,
+    has_clients: impl Fn() -> F,
+) -> Result<(), E> {
+    let mut seen_at = Instant::now();
+    while seen_at.elapsed() < idle {
+        sleep(POLL).await;
+        if has_clients().await? {
+            seen_at = Instant::now();
+        }
+    }
+    Ok(())
 }

@@ -11,7 +11,7 @@ use pgherd_core::postgres::{
     timeline::{TimelineHistory, TimelineId},
 };
 
-use crate::volume::{folders::list_names, local_state::write_durably};
+use crate::volume::{VolumeError, folders::list_names, local_state::write_durably};
 
 /// The timeline of the WAL just before `lsn`: the highest one of which pg_wal holds that very segment. PostgreSQL names
 /// recycled segments ahead of the position, never at it, so a name at the position was written.
@@ -41,14 +41,20 @@ pub fn parse_segment_name(name: &str, segment_bytes: u64) -> Option<(TimelineId,
 /// How long this server's WAL segments are, by the longest that there is; None if there is none, or if the folder can't be read.
 #[must_use]
 pub fn observe_segment_bytes(pgdata: &Path) -> Option<u64> {
-    observe_segment_bytes_in(&pgdata.join("pg_wal"))
+    read_segment_bytes(&pgdata.join("pg_wal")).ok()?
 }
 
-/// The same for a folder of WAL.
-#[must_use]
-pub fn observe_segment_bytes_in(pg_wal: &Path) -> Option<u64> {
-    let segments = list_names(pg_wal).ok()?.into_iter().filter(|name| is_segment_name(name));
-    segments.filter_map(|name| Some(fs::metadata(pg_wal.join(name)).ok()?.len())).max()
+/// The same for a folder of WAL. None if it has no segment.
+pub fn read_segment_bytes(folder: &Path) -> Result<Option<u64>, VolumeError> {
+    let mut largest = None;
+    for path in list_names(folder)?.iter().filter(|name| is_segment_name(name)).map(|name| folder.join(name)) {
+        match fs::metadata(&path) {
+            // A running server recycles segments.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            found => largest = largest.max(Some(found.map_err(VolumeError::file("read", &path))?.len())),
+        }
+    }
+    Ok(largest)
 }
 
 /// The history of a timeline from its file in pg_wal; for timeline 1, and where the file is not there, a root.

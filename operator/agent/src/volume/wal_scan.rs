@@ -11,7 +11,7 @@ use pgherd_core::postgres::{lsn::Lsn, segment::Segment, timeline::TimelineId};
 use super::{
     VolumeError,
     folders::list_names,
-    wal_dir::{is_segment_name, parse_segment_name},
+    wal_dir::{is_segment_name, parse_segment_name, read_segment_bytes},
 };
 
 const SMALLEST_SEGMENT_BYTES: u64 = 1 << 20;
@@ -40,11 +40,7 @@ pub fn observe_newest_wal_in(folder: &Path) -> Option<NewestWal> {
 
 /// None only if no segment has been written in this folder.
 pub fn read_newest_wal(folder: &Path) -> Result<Option<NewestWal>, VolumeError> {
-    let mut segment_bytes = 0;
-    for path in list_names(folder)?.iter().filter(|name| is_segment_name(name)).map(|name| folder.join(name)) {
-        segment_bytes = segment_bytes.max(fs::metadata(&path).map_err(VolumeError::file("read", &path))?.len());
-    }
-    if segment_bytes == 0 { Ok(None) } else { read_newest_of_size(folder, segment_bytes) }
+    read_segment_bytes(folder)?.filter(|bytes| *bytes > 0).map_or(Ok(None), |bytes| read_newest_of_size(folder, bytes))
 }
 
 /// The same if the size of a segment is known. The files don't tell it if all of them are truncated.

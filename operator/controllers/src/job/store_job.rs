@@ -34,9 +34,7 @@ pub fn render_job_name(of: &str, letter: char, run: &str) -> String {
 
 /// A Job that needs the store's keys and nothing else.
 pub fn build_store_job<Config: Serialize>(input: &NewJob<'_, Config>, store: &ValidatedStore) -> Result<Job, JobError> {
-    let mut files = begin_files(input.kind);
-    files.add_store(OWN_STORE, StoreSecrets { identity: None, ..store.secrets() });
-    build_expiring_job(input, build_store_pod(input, store, files)?)
+    build_job_with(input, store, StoreSecrets { identity: None, ..store.secrets() })
 }
 
 /// The same for a Job that reads the content of backups, and so needs the identity that decrypts them.
@@ -44,8 +42,16 @@ pub fn build_reading_job<Config: Serialize>(
     input: &NewJob<'_, Config>,
     store: &ValidatedStore,
 ) -> Result<Job, JobError> {
+    build_job_with(input, store, store.secrets())
+}
+
+fn build_job_with<Config: Serialize>(
+    input: &NewJob<'_, Config>,
+    store: &ValidatedStore,
+    secrets: StoreSecrets<'_>,
+) -> Result<Job, JobError> {
     let mut files = begin_files(input.kind);
-    files.add_store(OWN_STORE, store.secrets());
+    files.add_store(OWN_STORE, secrets);
     build_expiring_job(input, build_store_pod(input, store, files)?)
 }
 

@@ -3,9 +3,9 @@
 pub(super) mod hibernation;
 mod relay;
 
-use k8s_openapi::api::core::v1::Service;
+use k8s_openapi::{api::core::v1::Service, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use kube::{
-    Resource, ResourceExt,
+    ResourceExt,
     api::{DeleteParams, Preconditions},
 };
 use pgherd_core::agent_api::PoolerTarget;
@@ -16,6 +16,7 @@ use super::{
         Resources,
         pooler::{PoolerResources, pooler_name},
         pooler_peers::with_peers,
+        rbac::WorkloadRights,
         services::keep_balancer_class,
     },
     deletion::await_former,
@@ -158,6 +159,12 @@ struct ApplyState<'a> {
     applied: Applied,
 }
 
+/// A reference to the cluster's workload of this name, if it exists.
+fn find_own<K: Keepable>(store: &Kept<K>, cluster: &ValidatedCluster, name: &str) -> Option<OwnerReference> {
+    let live = store.get(&cluster.namespace, name).filter(|live| is_controlled_by(live.meta(), &cluster.uid));
+    live?.controller_owner_ref(&())
+}
+
 impl ApplyState<'_> {
     async fn keep_service(&mut self, applier: &Applier<'_>, mut service: Service, objects: &mut AppliedObjects) {
         let store = &self.context.stores.services;
@@ -179,25 +186,35 @@ impl ApplyState<'_> {
     ) {
         let (stores, name) = (&self.context.stores, pooler_name(&cluster.name, target));
         let Some(wanted) = wanted else { return self.delete_own(&stores.deployments, cluster, &name).await };
-        let live = stores.deployments.get(&cluster.namespace, &name);
-        let live = live.filter(|live| is_controlled_by(&live.metadata, &cluster.uid));
-        let Some(owner) = live.and_then(|live| live.controller_owner_ref(&())) else {
+        let Some(owner) = find_own(&stores.deployments, cluster, &name) else {
             let mut paused = wanted.deployment.clone();
             paused.spec.get_or_insert_default().paused = Some(true);
             return self.note(applier.apply(&stores.deployments, &paused, objects).await);
         };
-        let PoolerResources { target: _, deployment, account, role, role_binding, config_map, service, budget } =
+        let PoolerResources { target: _, deployment, rights, config_map, service, budget } =
             &wanted.clone().owned_by(&owner);
         let pods = list_pooler_pods(self.context, &cluster.namespace, &cluster.name, target);
         let config_map = &with_peers(config_map, stores.config_maps.get(&cluster.namespace, &name).as_deref(), &pods);
-        let for_deployment = Applier { owner_uid: &owner.uid, ..*applier };
-        self.note(for_deployment.apply(&stores.accounts, account, objects).await);
-        self.note(for_deployment.apply(&stores.roles, role, objects).await);
-        self.note(for_deployment.apply(&stores.role_bindings, role_binding, objects).await);
+        let for_deployment = self.keep_rights(applier, &owner, rights, objects).await;
         self.note(for_deployment.apply(&stores.config_maps, config_map, objects).await);
         self.note(for_deployment.apply(&stores.services, service, objects).await);
         self.note(for_deployment.apply(&stores.budgets, budget, objects).await);
         self.note(applier.apply(&stores.deployments, deployment, objects).await);
+    }
+
+    /// Returns the applier for the other objects that belong to this workload.
+    async fn keep_rights<'a>(
+        &mut self,
+        applier: &Applier<'a>,
+        owner: &'a OwnerReference,
+        rights: &WorkloadRights,
+        objects: &mut AppliedObjects,
+    ) -> Applier<'a> {
+        let (stores, applier) = (&self.context.stores, Applier { owner_uid: &owner.uid, ..*applier });
+        self.note(applier.apply(&stores.accounts, &rights.account, objects).await);
+        self.note(applier.apply(&stores.roles, &rights.role, objects).await);
+        self.note(applier.apply(&stores.role_bindings, &rights.role_binding, objects).await);
+        applier
     }
 
     /// Deletes an object that the spec no longer asks for. Somebody else's object of that name stays.

@@ -25,7 +25,7 @@ use crate::{
         folders::surely_exists,
         local_state::sync_folder,
         observe_room,
-        wal_dir::{observe_history, observe_segment_bytes_in},
+        wal_dir::{observe_history, read_segment_bytes},
         wal_scan::{has_truncated_segment, read_newest_of_size},
     },
 };
@@ -47,7 +47,7 @@ impl TailStorage for TailFiles {
         let (control, pg_wal) =
             (observe_control(&Binaries::observe().ok()?, directory).await.ok(), directory.join("pg_wal"));
         let segment_bytes =
-            control.as_ref().map(|it| it.segment_bytes).or_else(|| observe_segment_bytes_in(&pg_wal))?;
+            control.as_ref().map(|it| it.segment_bytes).or_else(|| read_segment_bytes(&pg_wal).ok()?)?;
         let wal = file_work::run(move || read_newest_of_size(&pg_wal, segment_bytes).ok()?).await.ok()?;
         let (readable, known) =
             (wal.map(|wal| (wal.end, wal.timeline)), control.as_ref().map(|it| (it.lsn, it.timeline)));

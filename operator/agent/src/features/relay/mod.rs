@@ -5,7 +5,7 @@
 mod endpoints;
 mod forward;
 
-use std::{io, process::ExitCode, time::Duration};
+use std::{convert::Infallible, io, process::ExitCode, time::Duration};
 
 use axum::{Router, http::StatusCode, routing::get, serve::Listener};
 use kube::{Api, Client, Config};
@@ -13,10 +13,7 @@ use pgherd_core::{
     agent_api::{GRACE_PERIOD_SECONDS, POSTGRES_PORT, PROBE_PORT},
     relay::POOLED_PORT,
 };
-use tokio::{
-    net::TcpListener,
-    time::{Instant, sleep, timeout},
-};
+use tokio::{net::TcpListener, time::timeout};
 use tokio_util::task::TaskTracker;
 
 use self::{
@@ -24,7 +21,12 @@ use self::{
     forward::{Target, forward},
 };
 use crate::{
-    base::{causes::describe_chain, end_signals::EndSignals, os::raise_file_limit, runtime::start_log},
+    base::{
+        causes::describe_chain,
+        end_signals::{EndSignals, await_no_clients},
+        os::raise_file_limit,
+        runtime::start_log,
+    },
     network::plain::{bind_any, serve_plain},
 };
 
@@ -34,7 +36,6 @@ const API_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const IDLE_BEFORE_END: Duration = Duration::from_secs(10);
 /// It ends after this time in any case. A longer grace period would delay the deletion of its namespace by half of that period.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(GRACE_PERIOD_SECONDS as u64 - 5);
-const POLL: Duration = Duration::from_millis(100);
 
 /// Runs until the pod ends. `primary` and `pooler` are the names of the Services that it stands in for.
 #[must_use]
@@ -92,15 +93,7 @@ fn build_probes(target: &Target) -> Router {
 async fn await_end(mut signals: EndSignals, clients: &TaskTracker) {
     signals.recv().await;
     tracing::info!(clients = clients.len(), "the relay ends when its clients have disconnected");
-    let idle = async {
-        let mut seen_at = Instant::now();
-        while seen_at.elapsed() < IDLE_BEFORE_END {
-            sleep(POLL).await;
-            if !clients.is_empty() {
-                seen_at = Instant::now();
-            }
-        }
-    };
+    let idle = await_no_clients(IDLE_BEFORE_END, || async { Ok::<_, Infallible>(!clients.is_empty()) });
     if timeout(DRAIN_TIMEOUT, idle).await.is_err() {
         tracing::warn!(clients = clients.len(), "the relay resets the connections of its last clients");
     }

@@ -1,14 +1,12 @@
 //! Applies the relay, in an order in which none of its pods ever runs without its NetworkPolicy.
 
 use k8s_openapi::api::networking::v1::NetworkPolicy;
-use kube::Resource;
 use pgherd_crds::names;
 
-use super::ApplyState;
+use super::{ApplyState, find_own};
 use crate::{
     kubernetes::{
         apply::{AppliedObjects, Applier},
-        owner::is_controlled_by,
         relay::list_relay_pods,
     },
     postgres_cluster::{build::relay::RelayResources, validate::ValidatedCluster},
@@ -35,16 +33,11 @@ impl ApplyState<'_> {
             }
         }
         let Some(wanted) = wanted else { return self.delete_own(&stores.daemon_sets, cluster, &name).await };
-        let live = stores.daemon_sets.get(&cluster.namespace, &name);
-        let live = live.filter(|live| is_controlled_by(&live.metadata, &cluster.uid));
-        let Some(owner) = live.and_then(|live| live.controller_owner_ref(&())) else {
+        let Some(owner) = find_own(&stores.daemon_sets, cluster, &name) else {
             return self.note(applier.apply(&stores.daemon_sets, &wanted.without_pods(), objects).await);
         };
-        let RelayResources { daemon_set, account, role, role_binding, services } = &wanted.clone().owned_by(&owner);
-        let for_daemon_set = Applier { owner_uid: &owner.uid, ..*applier };
-        self.note(for_daemon_set.apply(&stores.accounts, account, objects).await);
-        self.note(for_daemon_set.apply(&stores.roles, role, objects).await);
-        self.note(for_daemon_set.apply(&stores.role_bindings, role_binding, objects).await);
+        let RelayResources { daemon_set, rights, services } = &wanted.clone().owned_by(&owner);
+        let for_daemon_set = self.keep_rights(applier, &owner, rights, objects).await;
         for service in services {
             self.note(for_daemon_set.apply(&stores.services, service, objects).await);
         }

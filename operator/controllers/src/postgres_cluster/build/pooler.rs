@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use k8s_openapi::{
     api::{
         apps::v1::{Deployment, DeploymentSpec, DeploymentStrategy, RollingUpdateDeployment},
-        core::v1::{ConfigMap, Container, PodSpec, PodTemplateSpec, Probe, Service, ServiceAccount, TCPSocketAction},
+        core::v1::{ConfigMap, Container, PodSpec, PodTemplateSpec, Probe, Service, TCPSocketAction},
         policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
-        rbac::v1::{Role, RoleBinding},
     },
     apimachinery::pkg::{
         apis::meta::v1::{LabelSelector, OwnerReference},
@@ -25,7 +24,8 @@ use pgherd_crds::{
 };
 
 use super::{
-    BuildError, rbac,
+    BuildError,
+    rbac::{self, WorkloadRights},
     services::{POSTGRES_PORT_NAME, build_pooler_service},
     stateful_set::{affinity::build_pooler_affinity, build_base_pod_spec, containers::port},
 };
@@ -83,9 +83,7 @@ pub(super) fn pooler_labels(cluster: &str, target: PoolerTarget) -> BTreeMap<Str
 pub struct PoolerResources {
     pub target: PoolerTarget,
     pub deployment: Deployment,
-    pub account: ServiceAccount,
-    pub role: Role,
-    pub role_binding: RoleBinding,
+    pub rights: WorkloadRights,
     pub config_map: ConfigMap,
     pub service: Service,
     pub budget: PodDisruptionBudget,
@@ -95,14 +93,8 @@ impl PoolerResources {
     /// The same, belonging to the Deployment that is there.
     #[must_use]
     pub fn owned_by(mut self, owner: &OwnerReference) -> Self {
-        for metadata in [
-            self.account.meta_mut(),
-            self.role.meta_mut(),
-            self.role_binding.meta_mut(),
-            self.config_map.meta_mut(),
-            self.service.meta_mut(),
-            self.budget.meta_mut(),
-        ] {
+        let others = [self.config_map.meta_mut(), self.service.meta_mut(), self.budget.meta_mut()];
+        for metadata in self.rights.list_metadata().into_iter().chain(others) {
             metadata.owner_references = Some(vec![owner.clone()]);
         }
         self
@@ -152,13 +144,7 @@ pub fn build_pooler(
             }),
             ..Deployment::default()
         },
-        account: ServiceAccount {
-            metadata: metadata(),
-            automount_service_account_token: Some(false),
-            ..ServiceAccount::default()
-        },
-        role: rbac::build_reader_role(cluster, metadata(), &name),
-        role_binding: rbac::build_binding(cluster, metadata(), &name),
+        rights: WorkloadRights::new(cluster, rbac::build_reader_role(cluster, metadata(), &name)),
         config_map: ConfigMap {
             metadata: metadata(),
             data: Some([(PoolerConfig::KEY.to_owned(), render_config(cluster, pooler)?)].into()),

@@ -6,7 +6,7 @@ use k8s_openapi::api::{
     core::v1::ServiceAccount,
     rbac::v1::{PolicyRule, Role, RoleBinding, RoleRef, Subject},
 };
-use kube::api::ObjectMeta;
+use kube::{ResourceExt, api::ObjectMeta};
 use pgherd_crds::names::instance_account;
 
 use super::metadata;
@@ -17,13 +17,32 @@ use crate::postgres_cluster::validate::ValidatedCluster;
 #[must_use]
 pub fn build_account(cluster: &ValidatedCluster) -> ServiceAccount {
     let annotations = &cluster.pods.account_annotations;
-    ServiceAccount {
-        metadata: ObjectMeta {
-            annotations: (!annotations.is_empty()).then(|| annotations.clone()),
-            ..metadata(cluster, instance_account(&cluster.name))
-        },
-        automount_service_account_token: Some(false),
-        ..ServiceAccount::default()
+    let annotations = (!annotations.is_empty()).then(|| annotations.clone());
+    build_plain_account(ObjectMeta { annotations, ..metadata(cluster, instance_account(&cluster.name)) })
+}
+
+fn build_plain_account(metadata: ObjectMeta) -> ServiceAccount {
+    ServiceAccount { metadata, automount_service_account_token: Some(false), ..ServiceAccount::default() }
+}
+
+/// The account of a pooler or of the relay, with its rights.
+#[derive(Clone, Debug)]
+#[expect(missing_docs, reason = "each field is named after its kind")]
+pub struct WorkloadRights {
+    pub account: ServiceAccount,
+    pub role: Role,
+    pub role_binding: RoleBinding,
+}
+
+impl WorkloadRights {
+    /// The account and the binding get the role's metadata.
+    pub(super) fn new(cluster: &ValidatedCluster, role: Role) -> Self {
+        let role_binding = build_binding(cluster, role.metadata.clone(), &role.name_any());
+        Self { account: build_plain_account(role.metadata.clone()), role, role_binding }
+    }
+
+    pub(super) fn list_metadata(&mut self) -> [&mut ObjectMeta; 3] {
+        [&mut self.account.metadata, &mut self.role.metadata, &mut self.role_binding.metadata]
     }
 }
 
@@ -76,8 +95,7 @@ pub fn bind_accounts<'a>(binding: &mut RoleBinding, accounts: impl Iterator<Item
 }
 
 /// Binds the account and the role of this name.
-#[must_use]
-pub fn build_binding(cluster: &ValidatedCluster, metadata: ObjectMeta, name: &str) -> RoleBinding {
+fn build_binding(cluster: &ValidatedCluster, metadata: ObjectMeta, name: &str) -> RoleBinding {
     let name = name.to_owned();
     RoleBinding {
         metadata,

@@ -6,10 +6,10 @@ use k8s_openapi::{
     api::{
         apps::v1::{DaemonSet, DaemonSetSpec, DaemonSetUpdateStrategy, RollingUpdateDaemonSet},
         core::v1::{
-            Container, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, Service, ServiceAccount, ServicePort,
-            ServiceSpec, Toleration,
+            Container, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, Service, ServicePort, ServiceSpec,
+            Toleration,
         },
-        rbac::v1::{PolicyRule, Role, RoleBinding},
+        rbac::v1::{PolicyRule, Role},
     },
     apimachinery::pkg::{
         api::resource::Quantity,
@@ -28,7 +28,7 @@ use pgherd_crds::{
 };
 
 use super::{
-    rbac,
+    rbac::WorkloadRights,
     services::{POSTGRES_PORT_NAME, postgres_port},
     stateful_set::{
         build_base_pod_spec,
@@ -53,9 +53,7 @@ const POOLED_PORT_NAME: &str = "pooler";
 #[expect(missing_docs, reason = "each field is named after its kind")]
 pub struct RelayResources {
     pub daemon_set: DaemonSet,
-    pub account: ServiceAccount,
-    pub role: Role,
-    pub role_binding: RoleBinding,
+    pub rights: WorkloadRights,
     pub services: Vec<Service>,
 }
 
@@ -63,8 +61,8 @@ impl RelayResources {
     /// The same, belonging to the DaemonSet that is there.
     #[must_use]
     pub fn owned_by(mut self, owner: &OwnerReference) -> Self {
-        let single = [self.account.meta_mut(), self.role.meta_mut(), self.role_binding.meta_mut()];
-        for metadata in single.into_iter().chain(self.services.iter_mut().map(Resource::meta_mut)) {
+        for metadata in self.rights.list_metadata().into_iter().chain(self.services.iter_mut().map(Resource::meta_mut))
+        {
             metadata.owner_references = Some(vec![owner.clone()]);
         }
         self
@@ -131,13 +129,7 @@ pub fn build_relay(cluster: &ValidatedCluster, relay: &Relay, image: &str) -> Re
     let services = list_relay_services(cluster).into_iter().map(|(name, port)| build_service(cluster, name, port));
     Ok(RelayResources {
         daemon_set: DaemonSet { metadata: metadata(), spec: Some(spec), ..DaemonSet::default() },
-        account: ServiceAccount {
-            metadata: metadata(),
-            automount_service_account_token: Some(false),
-            ..ServiceAccount::default()
-        },
-        role: Role { metadata: metadata(), rules: Some(vec![read_endpoints]) },
-        role_binding: rbac::build_binding(cluster, metadata(), &name),
+        rights: WorkloadRights::new(cluster, Role { metadata: metadata(), rules: Some(vec![read_endpoints]) }),
         services: services.collect(),
     })
 }

@@ -26,7 +26,7 @@ use crate::{
     base::{causes::describe_chain, file_work},
     postgres::upstream::UpstreamState,
     state::agent::Agent,
-    volume::{local_state::LocalState, wal_dir::observe_segment_bytes_in},
+    volume::{local_state::LocalState, wal_dir::read_segment_bytes},
 };
 
 const EVERY: Duration = Duration::from_secs(2);
@@ -57,7 +57,7 @@ async fn settle(agent: &Agent, served_at: &mut Instant, complete: &mut Option<Ti
     } else {
         full_volume::make_room(agent).await?;
     }
-    let kept_bytes = observe_segment_bytes_in(&agent.layout.kept_wal());
+    let kept_bytes = read_segment_bytes(&agent.layout.kept_wal()).ok().flatten();
     if agent.config().store.is_none() {
         let Some(bytes) = kept_bytes else { return Ok(()) };
         return BacklogIteration::new(agent, TimelineHistory::root(TimelineId(1)), Lsn::ZERO, bytes).run(agent).await;
