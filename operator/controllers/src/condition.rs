@@ -1,7 +1,10 @@
 //! How every controller builds the conditions of a status. It makes a [`Draft`] of each, and `stamp` adds the times.
 
 use jiff::Timestamp;
-use pgherd_core::stored_time::believe;
+use pgherd_core::{
+    message::{Message, join_findings},
+    stored_time::believe,
+};
 use pgherd_crds::{Reason, v1alpha1::shared::Condition};
 
 use crate::clock::render_seconds;
@@ -91,7 +94,7 @@ impl Why {
     /// With `more` behind its message, unless that says it already.
     pub(crate) fn and(mut self, more: Option<&str>) -> Self {
         if let Some(more) = more.filter(|more| !self.message.contains(more)) {
-            self.message = format!("{}; {more}", self.message);
+            self.message = join_findings([self.message.as_str(), more]);
         }
         self
     }
@@ -102,7 +105,7 @@ impl Why {
 }
 
 /// The conditions, each with the published transition time where its status is the same. A time in the future is replaced, because
-/// warnings count from these times.
+/// warnings count from these times. Each message gets the form of [`Message`].
 pub(crate) fn stamp(
     published: &[Condition],
     drafts: impl IntoIterator<Item = Draft>,
@@ -113,7 +116,9 @@ pub(crate) fn stamp(
         let old = published.iter().find(|old| old.type_ == type_ && old.status == status);
         let old = old.filter(|old| old.last_transition_time.parse().is_ok_and(|time| believe(time, now).is_some()));
         let last_transition_time = old.map_or_else(|| render_seconds(now), |old| old.last_transition_time.clone());
-        let status = status.as_str().to_owned();
+        let (status, message) = (status.as_str().to_owned(), Message::parse(&message).to_string());
+        #[cfg(test)]
+        assert_eq!(tests::find_broken_rule(&message), None, "{message}");
         Condition { type_, status, reason, message, last_transition_time, observed_generation: generation }
     });
     stamped.collect()
@@ -121,7 +126,41 @@ pub(crate) fn stamp(
 
 #[cfg(test)]
 mod tests {
+    use pgherd_core::message::SQL_VERBS;
+
     use super::*;
+
+    /// Every condition that any test of this crate makes is checked by this.
+    pub(super) fn find_broken_rule(message: &str) -> Option<&'static str> {
+        // That is the name of a feature, and no statement.
+        let prose = message.lines().next().unwrap_or_default().replace("ALTER SYSTEM has", "");
+        let has_word = |words: &[&str]| prose.split([' ', '`', '(']).any(|word| words.contains(&word));
+        [
+            (has_word(&["kubectl"]), "its prose has a command"),
+            (has_word(&SQL_VERBS), "its prose has SQL"),
+            (prose.matches([',', ';']).count() > 60, "its prose has a long list"),
+        ]
+        .into_iter()
+        .find_map(|(is_broken, rule)| is_broken.then_some(rule))
+    }
+
+    #[test]
+    fn a_message_with_a_command_or_a_long_list_in_its_prose_fails_its_test() {
+        let publish = |message: &str| {
+            let draft = Draft::new("Ready", false, Reason::Failed, message);
+            std::panic::catch_unwind(|| stamp(&[], [draft], None, Timestamp::UNIX_EPOCH).remove(0).message).ok()
+        };
+        for broken in ["to go on, run kubectl get pods", "run: GRANT a TO b;", &"a, ".repeat(100)] {
+            assert_eq!(publish(broken), None, "{broken}");
+        }
+        assert_eq!(publish("grant it\nGRANT a TO b;\n; then wait").unwrap(), "grant it; then wait.\nGRANT a TO b;");
+    }
+
+    #[test]
+    fn a_cause_does_not_become_a_part_of_a_published_command() {
+        let both = why(Reason::OldData, "force it.\nkubectl pgherd switchover c c-0 --force").and(Some("c-1 is down"));
+        assert_eq!(Message::parse(&both.message).commands, ["kubectl pgherd switchover c c-0 --force"]);
+    }
 
     #[test]
     fn the_transition_time_changes_only_with_the_status_or_if_it_is_in_the_future() {

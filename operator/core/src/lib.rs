@@ -8,6 +8,7 @@ pub mod agent_api;
 pub mod backup;
 pub mod cluster;
 pub mod load;
+pub mod message;
 pub mod moving;
 pub mod pooling;
 pub mod postgres;

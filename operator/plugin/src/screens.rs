@@ -65,7 +65,7 @@ fn describe(cluster: &Cluster, trouble: &Trouble, style: &Style) -> String {
     let target = cluster.spec.restore.as_ref().and_then(|restore| restore.target.as_ref()?.time.time());
     match target.filter(|_| trouble.reason == Reason::Restoring && !has_ended) {
         Some(target) => format!("to {}, {}", time::second(target, &style.now), trouble.message),
-        None => trouble.message.clone(),
+        None => style.complete(&trouble.message),
     }
 }
 

@@ -7,7 +7,7 @@ use console::Term;
 use crate::{
     cli::Change,
     error::{Error, Result},
-    screens::layout::{clean, wrap},
+    screens::layout::wrap,
 };
 
 /// The columns to use; None in a pipe.
@@ -28,7 +28,7 @@ pub(crate) fn prompt(text: &str) {
 }
 
 pub(crate) fn warn(text: &str) {
-    prompt(&format!("{}\n", clean(text)));
+    prompt(&format!("{}\n", wrap(text, "", "", None).join("\n")));
 }
 
 pub(crate) fn can_ask() -> bool {

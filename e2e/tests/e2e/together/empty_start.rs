@@ -30,14 +30,14 @@ async fn a_lost_cluster_stays_closed_until_it_is_restored_or_asked_to_start_empt
         create_again(namespace, &manifest.replace("instances: 1", "instances: 2")).await?;
         let message = wait_closed(&cluster).await?;
         Advice::read(&cluster, "BackupsFound", "pgherd.dev/start-empty").await?;
-        follow(&message, "To restore them").await?;
+        follow(&message, "kubectl patch ").await?;
         cluster.wait_ready(2).await?;
         wait_answer(&cluster, "TABLE orders", "kept").await?;
         cluster.wait_condition("InstancesCurrent", "True").await?;
         wait_first_backup(&cluster).await?;
 
         create_again(namespace, &manifest).await?;
-        follow(&wait_closed(&cluster).await?, "To start empty this one time").await?;
+        follow(&wait_closed(&cluster).await?, "kubectl annotate ").await?;
         cluster.wait_ready(1).await?;
         wait_answer(&cluster, HAS_ORDERS, "f").await?;
         cluster.wait_reason("BackupHealthy", "Restorable").await?;
@@ -89,6 +89,6 @@ async fn wait_closed(cluster: &Cluster) -> Result<String> {
 
 /// Runs the command below the line with these words, as a user's shell does.
 async fn follow(message: &str, way: &str) -> Result<()> {
-    let command = message.lines().skip_while(|line| !line.contains(way)).nth(1);
+    let command = message.lines().find(|line| line.starts_with(way));
     run("sh", &["-c", command.ok_or_else(|| format!("no command for {way:?}: {message}"))?], None).await.map(drop)
 }

@@ -11,11 +11,14 @@ mod tenants;
 
 use std::time::Duration;
 
-use pgherd_core::postgres::{
-    quote::quote_identifier,
-    roles::{
-        Access, Lack, MIGRATION_ROLE, RoleProblem, RolesReport, RolesRequest, WantedRole, is_superuser,
-        render_drop_owned, tenants::Belonging, why_not_ordinary, why_reserved,
+use pgherd_core::{
+    message::name_some,
+    postgres::{
+        quote::quote_identifier,
+        roles::{
+            Access, Lack, MIGRATION_ROLE, RoleProblem, RolesReport, RolesRequest, WantedRole, is_superuser,
+            render_drop_owned, tenants::Belonging, why_not_ordinary, why_reserved,
+        },
     },
 };
 
@@ -173,7 +176,7 @@ fn warn_of_password(role: &WantedRole) -> Option<RoleProblem> {
         return Some(RoleProblem::new(&role.name, Lack::Nothing, message));
     }
     let message = "the key password of its Secret holds a hash, and pgherd takes that text as the password: put the password itself there. \
-        If you have only the hash, put any password there, declare passwordPolicy: External, and set the hash with ALTER ROLE … PASSWORD";
+        If you have only the hash, put any password there, declare passwordPolicy: External, and set the hash in PostgreSQL yourself";
     is_hash(password).then(|| RoleProblem::new(&role.name, Lack::Nothing, message))
 }
 
@@ -250,8 +253,8 @@ async fn drop_role(session: &Session, sessions: &Sessions<'_>, role: &str) -> Re
     if !elsewhere.is_empty() {
         let names: Vec<String> = elsewhere.iter().map(|row| row.get(0)).collect();
         let message = format!(
-            "the role \"{role}\" is not dropped, because it owns objects in databases of other roles ({}): run REASSIGN OWNED there",
-            names.join(", ")
+            "the role \"{role}\" is not dropped, because it owns objects in databases of other roles ({}): reassign them first",
+            name_some(&names)
         );
         return Err(Refusal::Rule(message));
     }

@@ -2,6 +2,7 @@
 
 use pgherd_core::{
     agent_api::{InstanceConfig, REPLICATION_ROLE},
+    message::render_command,
     postgres::roles::{
         WantedDatabase,
         databases::{DatabaseRecord, Declarer, KnownDatabase, Missing},
@@ -60,10 +61,14 @@ pub(crate) async fn ensure_database(
 /// Says what happened, and names both ways on.
 pub(crate) fn explain_gone(config: &InstanceConfig, name: &str, creation: &str) -> String {
     let InstanceConfig { cluster, namespace, .. } = config;
-    let statement = shlex::try_quote(creation).unwrap_or_default();
+    let create = match shlex::try_quote(creation) {
+        Ok(statement) => render_command(format!(
+            "kubectl exec -n {namespace} svc/{cluster}-rw -c postgres -- psql postgres -c {statement}"
+        )),
+        Err(error) => format!(" (the command can't be shown: {error})"),
+    };
     format!(
-        "the database {name:?} was dropped, and pgherd does not create it again, because an empty database would hide the loss. \
-         kubectl pgherd look finds the drop, and can undo it. To go on with an empty database instead, run:\n\
-         kubectl exec -n {namespace} svc/{cluster}-rw -c postgres -- psql postgres -c {statement}\n"
+        "the database {name:?} was dropped, and pgherd does not create it again, because an empty database would hide the loss. The \
+         plugin's command look finds the drop, and can undo it. To go on with an empty database instead, create it{create}"
     )
 }

@@ -128,7 +128,7 @@ async fn a_volume_that_is_behind_the_lease_stays_closed_and_both_positions_are_n
     let why = wait_primary(&cluster, &[&old]).await.unwrap_err();
     let own = wait_for(&old, "a standby", |status| status.postgres_up && !status.is_primary).await.replayed_lsn;
     assert!(why.contains(&format!("ends at {own}")) && why.contains("the Lease knows WAL up to 0/"), "{why}");
-    assert!(why.ends_with("kubectl pgherd switchover c c-0 --force"), "{why}");
+    assert!(why.ends_with("\nkubectl pgherd switchover c c-0 --force\n"), "{why}");
     old.terminate().await;
 }
 

@@ -13,7 +13,7 @@ use k8s_openapi::{
 };
 use kube::api::{ObjectMeta, PostParams};
 pub use kube::runtime::events::EventType;
-use pgherd_core::stored_time::has_passed;
+use pgherd_core::{message::Message, stored_time::has_passed};
 use tokio::sync::mpsc;
 use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
 
@@ -80,12 +80,7 @@ impl Recorder {
     /// One Event about `about`. `reason` is one word in CamelCase; `action` says what the operator was doing. A failure to
     /// publish is logged and nothing more: no decision waits for an Event.
     pub fn publish(&self, about: &ObjectReference, type_: EventType, reason: &str, action: &str, note: &str) {
-        let mut note = note.to_owned();
-        if note.len() > MAX_NOTE_BYTES {
-            let end = (0..=MAX_NOTE_BYTES - 3).rev().find(|&at| note.is_char_boundary(at)).unwrap_or(0);
-            note.truncate(end);
-            note.push('…');
-        }
+        let note = render_note(note);
         let now = self.clock.now().wall;
         // Two Events can come within one tick of the clock.
         let name = format!(
@@ -179,6 +174,22 @@ fn tell(all: &mut Vec<Told>, kind: (Option<String>, String), note: String, name:
     told
 }
 
+/// One line, because `kubectl get events` shows no more. A command is left out unless all of it fits.
+fn render_note(text: &str) -> String {
+    let Message { prose: mut note, commands } = Message::parse(text);
+    if note.len() > MAX_NOTE_BYTES {
+        note.truncate(note.floor_char_boundary(MAX_NOTE_BYTES - '…'.len_utf8()));
+        note.push('…');
+    }
+    for command in commands {
+        let longer = format!("{}. Command: `{command}`", note.trim_end_matches(['.', ':']));
+        if longer.len() <= MAX_NOTE_BYTES {
+            note = longer;
+        }
+    }
+    note
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -222,5 +233,11 @@ mod tests {
         }
         assert_eq!(told(&mut all, "PrimaryUnavailable", "try 11", 11), ("10".into(), 2));
         assert_eq!(told(&mut all, "Stalled", "something else", 12).1, 1);
+    }
+
+    #[test]
+    fn a_note_is_one_line_and_has_no_half_command() {
+        let text = format!("it waits.\nkubectl patch {}\nkubectl get pgc", "x".repeat(MAX_NOTE_BYTES));
+        assert_eq!(render_note(&text), "it waits. Command: `kubectl get pgc`");
     }
 }

@@ -2,6 +2,7 @@
 //! so it outlasts the operator's pod.
 
 use kube::ResourceExt;
+use pgherd_core::message::render_command;
 use pgherd_crds::{BackupSchedule, Reason, names::keys};
 
 use super::decide::{LastRun, parse_reason};
@@ -31,10 +32,8 @@ impl Retry {
     /// The message, followed by the command that repeats the run of this Job.
     pub(super) fn advise(&self, message: &str, job: &str) -> String {
         let Self { namespace, schedule, .. } = self;
-        format!(
-            "{message}; to try again, run: kubectl annotate --overwrite -n {namespace} pgbs {schedule} {}={job}",
-            keys::RETRY
-        )
+        let annotate = format!("kubectl annotate --overwrite -n {namespace} pgbs {schedule} {}={job}", keys::RETRY);
+        format!("{message}; to try again, annotate the schedule{}", render_command(annotate))
     }
 }
 

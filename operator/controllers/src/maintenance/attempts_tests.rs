@@ -126,7 +126,7 @@ impl WeeklyTask {
     fn follow_advice(&mut self) {
         let message = &self.condition.as_ref().unwrap().message;
         let (_, annotation) = message.split_once("kubectl annotate --overwrite -n web pgbs nightly ").expect(message);
-        let (key, value) = annotation.split_once('=').unwrap();
+        let (key, value) = annotation.trim_end().split_once('=').unwrap();
         self.schedule["metadata"]["annotations"][key] = json!(value);
     }
 }

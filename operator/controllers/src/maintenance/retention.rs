@@ -10,6 +10,7 @@ use k8s_openapi::api::batch::v1::Job;
 use kube::ResourceExt;
 use pgherd_core::{
     backup::{fault::OLD_VERSIONS, retention::RetentionPolicy},
+    message::{name_some, render_command},
     quantity::render_bytes,
 };
 use pgherd_crds::{
@@ -256,14 +257,14 @@ fn render_message(summary: &PruneSummary, task: &RetentionTask) -> String {
     }
     if summary.in_doubt > 0 {
         message.push_str(&format!(
-            "; kept {} that may not be this schedule's: they stay, with all WAL since, until you delete them with pgherd prune --delete ID",
-            summary.in_doubt
+            "; kept {} that may not be this schedule's: they stay, with all WAL since, until you delete them{}",
+            summary.in_doubt,
+            render_command("pgherd prune --delete ID")
         ));
     }
     if !summary.held.is_empty() {
-        message.push_str(&format!("; still being read, so deleted later: {}", summary.held.join(", ")));
+        message.push_str(&format!("; still being read, so deleted later: {}", name_some(&summary.held)));
     }
-    // It ends with a command, so it comes last.
     if let Some(held) = &summary.held_wal {
         message.push_str(&format!("; {}", render_held_wal(held, task)));
     }
@@ -276,11 +277,12 @@ fn render_held_wal(HeldWalSummary { oldest, backups, bytes }: &HeldWalSummary, t
     let others = if *backups > 1 { format!(" and {} later ones", backups - 1) } else { String::new() };
     let remedy = match name {
         _ if task.last_passed.as_ref() == Some(oldest) => ", until a later backup passes its check".to_owned(),
-        Some(name) => format!(
-            ". If that Backup need only be restorable to its own end, run:\n\
-             kubectl patch pgb {name} -n {} --type=merge -p '{{\"spec\":{{\"walRetention\":\"Own\"}}}}'",
-            task.namespace
-        ),
+        Some(name) => {
+            let own = r#"{"spec":{"walRetention":"Own"}}"#;
+            let patch =
+                render_command(format!("kubectl patch pgb {name} -n {} --type=merge -p '{own}'", task.namespace));
+            format!(". If that Backup need only be restorable to its own end, patch it{patch}")
+        }
         None => String::new(),
     };
     format!("{} of WAL beyond the retention stay for {holder}{others}{remedy}", render_bytes(*bytes))

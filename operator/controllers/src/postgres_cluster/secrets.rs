@@ -9,7 +9,7 @@ mod replacement;
 use jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::api::PostParams;
-use pgherd_core::text_file::decode_password;
+use pgherd_core::{message::render_command, text_file::decode_password};
 use pgherd_crds::{
     Reason,
     names::{self, MANAGER, keys},
@@ -232,12 +232,12 @@ impl Secrets<'_> {
         match secret {
             Some(secret) if !self.is_ours(&secret) => {
                 let ApplyProblem { reason, message } = ApplyProblem::foreign("Secret", name);
+                let cluster = &self.cluster.name;
+                let label =
+                    format!("kubectl label secret {name} {}={MANAGER} {}={cluster}", keys::MANAGED_BY, keys::CLUSTER);
                 let message = format!(
-                    "{message}. If it is from an earlier PostgresCluster {cluster}, this has it used again: kubectl label secret {name} \
-                     {}={MANAGER} {}={cluster}",
-                    keys::MANAGED_BY,
-                    keys::CLUSTER,
-                    cluster = self.cluster.name
+                    "{message}. If it is from an earlier PostgresCluster {cluster}, label it to use it again{}",
+                    render_command(label)
                 );
                 Err(SecretsError::Blocked(ApplyProblem { reason, message }))
             }

@@ -2,7 +2,10 @@
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use pgherd_core::postgres::roles::RoleProblem;
+use pgherd_core::{
+    message::{join_findings, render_command},
+    postgres::roles::RoleProblem,
+};
 use pgherd_crds::{
     PostgresCluster, Reason,
     v1alpha1::{
@@ -47,10 +50,10 @@ impl RoleState {
             RolesVerdict::Done(problems) => {
                 let mut texts: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
                 if !problems.iter().all(RoleProblem::is_warning) {
-                    return Self::Refused(Reason::RoleRefused, texts.join("; "));
+                    return Self::Refused(Reason::RoleRefused, join_findings(texts));
                 }
                 texts.insert(0, "the role can log in");
-                Self::Ready(Reason::Ready, texts.join("; "))
+                Self::Ready(Reason::Ready, join_findings(texts))
             }
         }
     }
@@ -63,10 +66,8 @@ impl RoleState {
             return Self::Waiting(Reason::Pending, why);
         }
         let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-        Self::Refused(
-            Reason::Pending,
-            format!("{why}. The cluster is stalled: run kubectl pgherd explain {name} -n {namespace}"),
-        )
+        let explain = render_command(format!("kubectl pgherd explain {name} -n {namespace}"));
+        Self::Refused(Reason::Pending, format!("{why}. The cluster is stalled, and the plugin explains why{explain}"))
     }
 
     /// A waiting role has no `Reconciling`, so that a slow start of the cluster does not use up the grace period of a refusal.

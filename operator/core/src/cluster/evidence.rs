@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     agent_api::{ArchiveFinding, SealReport},
+    message::render_command,
     postgres::lsn::Lsn,
 };
 
@@ -139,5 +140,6 @@ pub(super) fn explain_old_data(pod: &str, shortfall: &Shortfall, lacks_store: bo
 /// Says how a user promotes `pod` with what it has.
 pub(super) fn explain_force(pod: &str) -> String {
     let cluster = pod.rsplit_once('-').map_or(pod, |(cluster, _)| cluster);
-    format!("To accept the loss, run kubectl pgherd switchover {cluster} {pod} --force")
+    let force = render_command(format!("kubectl pgherd switchover {cluster} {pod} --force"));
+    format!("To accept the loss, force a switchover{force}")
 }

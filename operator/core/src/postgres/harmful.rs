@@ -30,7 +30,7 @@ const HARMFUL: &[(&str, Harm, &str, &str)] = &[
         "track_activities",
         Harm::Off,
         "a failover has to find the queries that block replay on a replica",
-        "set it for single roles with ALTER ROLE … SET",
+        "set it only for single roles",
     ),
     ("pre_auth_delay", Harm::Above(0), "pgherd's own connections would wait as well", "leave it out"),
     ("post_auth_delay", Harm::Above(0), "pgherd's own connections would wait as well", "leave it out"),
@@ -38,7 +38,7 @@ const HARMFUL: &[(&str, Harm, &str, &str)] = &[
         "exit_on_error",
         Harm::On,
         "any error of a background process would end the server",
-        "set it for single roles with ALTER ROLE … SET",
+        "set it only for single roles",
     ),
     (
         "superuser_reserved_connections",

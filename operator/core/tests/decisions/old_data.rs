@@ -120,8 +120,8 @@ fn a_holder_that_is_behind_the_lease_does_not_stand_in_for_a_quorum() {
     assert_eq!(
         why,
         "c-0 takes no writes, because it has old data: its data ends at 0/100 on timeline 3, but the Lease knows WAL up to 0/900 on \
-         timeline 3. Bring back the newer data, or restore a backup into a new cluster. To accept the loss, run kubectl pgherd switchover \
-         c c-0 --force"
+         timeline 3. Bring back the newer data, or restore a backup into a new cluster. To accept the loss, force a switchover\n\
+         kubectl pgherd switchover c c-0 --force\n"
     );
 }
 

@@ -23,7 +23,7 @@ pub(crate) fn explain(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
     for trouble in &diagnosis.troubles {
         let title = format!("{} {}{}", mark(trouble), trouble.reason, time::since(trouble.since, &style.now));
         lines.push(style.paint_trouble(&clean(&title), trouble));
-        lines.extend(draw_message(&describe(cluster, trouble, style), style));
+        lines.extend(style.indent(&describe(cluster, trouble, style)));
         if trouble.reason == Reason::FailoverBlocked || trouble.reason == Reason::FailingOver {
             lines.extend(failovers::draw_election(cluster, style));
         }
@@ -53,14 +53,6 @@ pub(crate) fn explain(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
 
 pub(super) fn introduce(loss: &Loss) -> String {
     format!("Last resort, which LOSES {}:", loss.loses)
-}
-
-/// A command on a line of its own stays whole, so that it can be pasted. Other line breaks are not kept.
-fn draw_message(message: &str, style: &Style) -> Vec<String> {
-    let is_command = |line: &str| line.starts_with("kubectl ");
-    let lines: Vec<&str> = message.split('\n').collect();
-    let parts = lines.chunk_by(|line, next| !is_command(line) && !is_command(next)).map(|part| part.join(" "));
-    parts.flat_map(|part| wrap(&part, "  ", "  ", style.width.filter(|_| !is_command(&part)))).collect()
 }
 
 /// A command is never wrapped: its first half, pasted, would run without `--context`.

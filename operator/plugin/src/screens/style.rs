@@ -21,14 +21,21 @@ pub(crate) struct Style {
 impl Style {
     /// A command of kubectl with the user's flags. Without them it could reach another cluster of the same name.
     pub(crate) fn command(&self, command: &str) -> String {
+        command.split("; ").map(|one| self.add_flags(one)).collect::<Vec<_>>().join("; ")
+    }
+
+    /// The same for the commands of a message.
+    pub(super) fn complete(&self, message: &str) -> String {
+        let complete = |line: &str| if line.starts_with("kubectl ") { self.add_flags(line) } else { line.to_owned() };
+        message.lines().map(complete).collect::<Vec<_>>().join("\n")
+    }
+
+    fn add_flags(&self, command: &str) -> String {
         // Only a NUL can't be quoted, and no argument has one.
         let flags: String =
             self.flags.iter().flat_map(|word| shlex::try_quote(word)).map(|it| format!(" {it}")).collect();
-        let add_flags = |one: &str| {
-            let (own, passed_on) = one.split_at(one.find(" -- ").unwrap_or(one.len()));
-            clean(&format!("{own}{flags}{passed_on}"))
-        };
-        command.split("; ").map(add_flags).collect::<Vec<_>>().join("; ")
+        let (own, passed_on) = command.split_at(command.find(" -- ").unwrap_or(command.len()));
+        clean(&format!("{own}{}{passed_on}", if own.contains(&format!("{flags} ")) { "" } else { &flags }))
     }
 
     /// Prose and commands of kubectl in turns, beginning with prose.

@@ -1,11 +1,15 @@
 //! One database of a declared role. A schema or an extension that is refused holds up nothing else.
 
-use pgherd_core::postgres::{
-    quote::quote_identifier,
-    roles::{
-        Access, Lack, RoleProblem, RolesReport, WantedDatabase, WantedExtension, WantedRole,
-        databases::{Declarer, Missing},
-        is_reserved_database, is_superuser, render_database, render_database_settings, render_extension, render_schema,
+use pgherd_core::{
+    message::render_command,
+    postgres::{
+        quote::quote_identifier,
+        roles::{
+            Access, Lack, RoleProblem, RolesReport, WantedDatabase, WantedExtension, WantedRole,
+            databases::{Declarer, Missing},
+            is_reserved_database, is_superuser, render_database, render_database_settings, render_extension,
+            render_schema,
+        },
     },
 };
 
@@ -104,12 +108,14 @@ async fn make_database(
 pub(super) fn explain_other_owner(database: &str, owner: &str, role: &str) -> String {
     let [database, from, to] = [database, owner, role].map(quote_identifier);
     let fix = if is_superuser(owner) {
-        format!("ALTER DATABASE {database} OWNER TO {to}, and the same for its schemas and tables")
+        let alter = render_command(format!("ALTER DATABASE {database} OWNER TO {to};"));
+        format!("change the owner of the database, and also of its schemas and tables{alter}")
     } else {
-        format!("REASSIGN OWNED BY {from} TO {to} in it, which also hands over any other database of {from}")
+        let reassign = render_command(format!("REASSIGN OWNED BY {from} TO {to};"));
+        format!("reassign the objects in it, which also hands over any other database of {from}{reassign}")
     };
     format!(
-        "the database {database} belongs to {from}: declare it with access Connect, ReadOnly or ReadWrite, or run {fix}"
+        "the database {database} belongs to {from}: declare it with access Connect, ReadOnly or ReadWrite, or {fix}"
     )
 }
 

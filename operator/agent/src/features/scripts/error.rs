@@ -69,7 +69,7 @@ fn describe(plan: &ScriptPlan, said: &DbError) -> String {
         "the message is in PostgreSQL's log".to_owned()
     } else if is_for_copies && is_about_rights {
         format!(
-            "{} (mask a table as its owner, who can lift row security with ALTER TABLE … NO FORCE ROW LEVEL SECURITY)",
+            "{} (mask a table as its owner, who can lift row security with NO FORCE ROW LEVEL SECURITY)",
             said.message()
         )
     } else {

@@ -70,7 +70,7 @@ pub fn ask(folder: &Path, errand: &Errand) -> Result<(), String> {
             Err(_) if may_wait && began.elapsed() < TIMEOUT => std::thread::sleep(ASK_EVERY),
             Err(error) => {
                 return Err(format!(
-                    "the container with the next version does not answer ({error}): kubectl describe pod says why"
+                    "the container with the next version does not answer ({error}), and the pod's status says why"
                 ));
             }
         }

@@ -3,6 +3,7 @@
 use pgherd_core::{
     agent_api::{NOTICEABLE_LAG_MS, ReplayBlocker},
     cluster::lag::{LagMeter, ReplaySample},
+    message::render_command,
     postgres::lsn::Lsn,
 };
 use tokio_postgres::Row;
@@ -91,7 +92,10 @@ fn read_blocker(row: &Row) -> ReplayBlocker {
     let text = |column| row.get::<_, Option<&str>>(column).unwrap_or_default();
     let without_client = |cause: String| ReplayBlocker { cause, blocking_pid: None };
     if row.get(0) {
-        return without_client("it was paused, and SELECT pg_wal_replay_resume() continues it".to_owned());
+        return without_client(format!(
+            "it was paused, so resume it there{}",
+            render_command("SELECT pg_wal_replay_resume();")
+        ));
     }
     let conflict = match (text(1), text(2)) {
         ("Lock", _) => "a lock",

@@ -135,7 +135,7 @@ async fn a_role_that_is_no_longer_declared_keeps_its_special_rights_and_is_named
     assert_eq!(rights(&primary, "plain").await, "LOGIN app");
     assert_eq!(declare(&primary, &spec_of("copy"), Vec::new()).await.problems, [], "a copy has never declared them");
 
-    admin.execute(report.problems[1].message.split_once("or run ").unwrap().1).await.unwrap();
+    admin.execute(report.problems[1].message.split_once('\n').unwrap().1).await.unwrap();
     assert_eq!(name_remains(&declare(&primary, &spec, Vec::new()).await), ["dba"]);
     assert_eq!(declare(&primary, &spec, vec![with("dba", "")]).await.problems, []);
     assert_eq!(rights(&primary, "dba").await, "LOGIN");

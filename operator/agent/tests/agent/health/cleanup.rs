@@ -34,7 +34,7 @@ async fn a_primary_that_refuses_transaction_ids_says_so_and_names_what_holds_the
     assert_eq!(health.wraparound.map(|found| (found.database, found.is_reached)), Some(("app".to_owned(), true)));
     assert_eq!(health.cleanup_blockers.len(), 2, "{:?}", health.cleanup_blockers);
     for blocker in &health.cleanup_blockers {
-        app.execute(blocker.rsplit_once(": ").unwrap().1).await.unwrap();
+        app.execute(blocker.split_once('\n').unwrap().1).await.unwrap();
     }
     wait_for(&primary, "no blockers", |status| status.health.cleanup_blockers.is_empty()).await;
     primary.terminate().await;

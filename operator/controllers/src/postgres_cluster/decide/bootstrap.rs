@@ -157,7 +157,7 @@ fn explain_wait(observed: &Observed, silent: &[String]) -> String {
     let advice = match is_explained {
         true => "Repair the mount, and keep the claim",
         false => {
-            "kubectl describe pod shows what keeps a pod. Delete a PersistentVolumeClaim only if its volume is lost for good, because \
+            "A pod's Events show what keeps it. Delete a PersistentVolumeClaim only if its volume is lost for good, because \
              that deletes its data"
         }
     };

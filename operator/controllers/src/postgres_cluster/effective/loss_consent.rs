@@ -3,7 +3,7 @@
 //! Its value names the loss and the occasion. An occasion begins when `spec.version` asks for the change, and ends when it no longer
 //! does. So the annotation may stay in a manifest, and permits nothing on a later occasion.
 
-use pgherd_core::agent_api::UpgradeLosses;
+use pgherd_core::{agent_api::UpgradeLosses, message::render_command};
 use pgherd_crds::consent::Consent;
 
 use crate::{kubernetes::short_hash::hex8, postgres_cluster::validate::ValidatedCluster};
@@ -63,7 +63,10 @@ impl LossConsent<'_> {
     fn advise(&self, loss: &str) -> String {
         let ValidatedCluster { name, namespace, .. } = self.cluster;
         let offer = Consent::Loss.offer(format_args!("{loss}{}", self.name_occasion()));
-        format!("put this annotation into the manifest, or run:\n{}", offer.render_command(name, namespace))
+        format!(
+            "annotate the cluster, or put the annotation into its manifest{}",
+            render_command(offer.render_command(name, namespace))
+        )
     }
 
     fn name_occasion(&self) -> String {

@@ -71,7 +71,7 @@ impl Execution<'_> {
         match self.add_helper(name, &pod.uid, image).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(format!(
-                "the container of {image} in {name} has ended {MAX_HELPERS} times: kubectl describe pod says why. To try again, {RESTART}"
+                "the container of {image} in {name} has ended {MAX_HELPERS} times, and the pod's status says why. To try again, {RESTART}"
             )),
             Err(error) => Err(format!("{name} can't get a container of {image}: {}", error_chain(&error))),
         }

@@ -146,7 +146,7 @@ fn find_failed_growth(claim: &PersistentVolumeClaim) -> Option<ApplyProblem> {
         let message = format!("the volume {name} has grown, but its file system has not: {why}");
         return Some(ApplyProblem::new(Reason::VolumeNeedsRestart, message));
     }
-    let message = format!("the volume {name} does not grow: {why}; see kubectl describe pvc {name}");
+    let message = format!("the volume {name} does not grow: {why}; the Events of its claim say more");
     Some(ApplyProblem::new(Reason::VolumeExpansionRefused, message))
 }
 

@@ -332,7 +332,7 @@ fn hint_at_claims(pod: &Pod, message: Option<&str>) -> String {
     if claims.is_empty() || !waits {
         return String::new();
     }
-    format!("; kubectl describe pvc {} shows the StorageClass and what is wrong", claims.join(" "))
+    format!("; the Events of the volume claim {} show what is wrong", claims.join(" or "))
 }
 
 fn container_problem(container: &ContainerStatus) -> Option<PodProblem> {
@@ -485,7 +485,7 @@ mod tests {
         waiting.spec.as_mut().unwrap().volumes = serde_json::from_value(volumes).unwrap();
         let problem = observe_pod("shop", &waiting).unwrap().problem.unwrap();
         assert!(problem.message.starts_with(message), "{}", problem.message);
-        assert!(problem.message.contains("; kubectl describe pvc data-shop-1 shows"), "{}", problem.message);
+        assert!(problem.message.contains("; the Events of the volume claim data-shop-1 show"), "{}", problem.message);
     }
 
     #[test]

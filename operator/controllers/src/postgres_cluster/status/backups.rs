@@ -3,6 +3,7 @@
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
     agent_api::{ArchiveScan, BackupVerdict, EarlierDatabase},
+    message::render_command,
     stored_time::believe,
 };
 use pgherd_crds::{
@@ -158,7 +159,7 @@ fn describe_earlier(input: &StatusInput<'_>, EarlierDatabase { system_id, last_b
         ));
     }
     let command = Consent::EarlierDatabase.offer(DISMISS).render_command(&input.cluster.name, &input.cluster.namespace);
-    format!("{message}. To end it now, run:\n{command}")
+    format!("{message}. To end it now, annotate the cluster{}", render_command(command))
 }
 
 /// Why the first backup will be there without anybody's help.

@@ -37,6 +37,7 @@ mod writes_alone;
 
 use std::time::Duration;
 
+use pgherd_core::message::{join_findings, name_some};
 use pgherd_crds::{
     Reason,
     v1alpha1::{
@@ -97,9 +98,6 @@ pub const BOUNDS: [(&str, Duration); 7] = [
 
 /// What a demoted cluster says.
 const DEMOTED: &str = "the cluster is demoted, and its volumes stay";
-
-/// So many databases or roles are named.
-const NAMED: usize = 10;
 
 /// All of them, in the order in which people read.
 pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]) -> Vec<Draft> {
@@ -219,18 +217,12 @@ fn serving(instances: u32) -> String {
     }
 }
 
-/// The first of these names, for a message.
-fn name_some(names: &[String]) -> String {
-    let more = if names.len() > NAMED { ", …" } else { "" };
-    format!("{}{more}", names.get(..NAMED).unwrap_or(names).join(", "))
-}
-
 fn said(message: &str) -> &str {
     if message.is_empty() { "it does not say why" } else { message }
 }
 
 /// A condition that is only there, and False, while there are problems.
 fn of_problems(type_: &str, problems: &[ApplyProblem]) -> Option<Draft> {
-    let texts: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
-    Some(Draft::new(type_, Status::False, problems.first()?.reason, texts.join("; ")))
+    let message = join_findings(problems.iter().map(|problem| &problem.message));
+    Some(Draft::new(type_, Status::False, problems.first()?.reason, message))
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
     agent_api::SlotState,
+    message::join_findings,
     postgres::logical_slots::copies::{list_slots, survives_on},
 };
 use pgherd_crds::{
@@ -21,8 +22,6 @@ use crate::{
 
 /// A loss is shown for this long.
 const SHOWN_FOR: SignedDuration = SignedDuration::from_hours(24);
-/// The condition names at most this many slots.
-const NAMED: usize = 10;
 
 const LEFT_BEHIND: &str =
     "The new primary does not have it. Create it again, and let its consumer copy the tables again";
@@ -111,6 +110,5 @@ pub(super) fn slots_survive(input: &StatusInput<'_>) -> Option<Draft> {
             false => format!("a failover to {} would lose the slot {name}. {advice}", slot.missing_on.join(" or ")),
         }
     };
-    let findings: Vec<String> = slots.iter().take(NAMED).map(describe).collect();
-    Some(Draft::new(SLOTS_SURVIVE, Status::False, reason, findings.join("; ")))
+    Some(Draft::new(SLOTS_SURVIVE, Status::False, reason, join_findings(slots.iter().map(describe))))
 }

@@ -20,7 +20,7 @@ const OWNED: [(&str, &str); 12] = [
     ("conffile", "leave it out"),
     ("job_name", "leave it out"),
     ("listen_", "it listens on port 5432"),
-    ("logfile", "read the log with kubectl logs"),
+    ("logfile", "read the pod's log"),
     ("pidfile", "leave it out"),
     ("pool_mode", "set the pooler's mode"),
     ("server_tls_", "connections to PostgreSQL use TLS"),

@@ -112,7 +112,7 @@ mod tests {
         );
         let refused: Vec<&str> = problems.lines().collect();
         let is_explained =
-            |problem: &&str| problem.ends_with("; leave it out") || problem.ends_with("; use kubectl logs");
+            |problem: &&str| problem.ends_with("; leave it out") || problem.ends_with("; read the pod's log");
         assert!(refused.iter().all(is_explained), "{problems}");
         let is_documented = |problem: &&str| {
             ["log_", "logging_collector", "ssl_"].iter().any(|name| problem.contains(&format!("parameters.{name}")))

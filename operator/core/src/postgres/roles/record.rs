@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Access, WantedRole};
-use crate::postgres::quote::quote_identifier;
+use crate::{message::render_command, postgres::quote::quote_identifier};
 
 const LOGIN: &str = "LOGIN";
 
@@ -209,13 +209,16 @@ impl RoleRecord {
             return None;
         }
         let names = rights.iter().map(|right| right.describe()).collect::<Vec<_>>().join(" and ");
-        let statements = rights.iter().map(|right| right.render_revocation(role)).collect::<Vec<_>>().join("; ");
+        let statements =
+            String::from_iter(rights.iter().map(|right| render_command(right.render_revocation(role) + ";")));
         Some(if is_in_spec {
             format!(
-                "it has {names} from an earlier declaration, as after a restore. Declare that again, or run {statements}"
+                "it has {names} from an earlier declaration, as after a restore. Declare that again, or revoke that{statements}"
             )
         } else {
-            format!("it is no longer declared, but still has {names}. Declare it in spec.roles, or run {statements}")
+            format!(
+                "it is no longer declared, but still has {names}. Declare it in spec.roles, or revoke that{statements}"
+            )
         })
     }
 }

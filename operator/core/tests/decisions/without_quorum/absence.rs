@@ -101,8 +101,8 @@ fn a_member_that_has_missed_a_term_waits_until_the_full_primary_has_room() {
     assert_eq!(
         why,
         "c-1 takes no writes, because it has missed a whole term of another primary. The failover waits until c-0, whose volume is \
-         full, has room to start, or until the WAL archive supplies the newer commits. To accept the loss, run kubectl pgherd switchover c \
-         c-1 --force"
+         full, has room to start, or until the WAL archive supplies the newer commits. To accept the loss, force a switchover\n\
+         kubectl pgherd switchover c c-1 --force\n"
     );
 }
 

@@ -107,6 +107,20 @@ fn old_data_leads_to_a_restore_before_the_loss_if_there_is_an_archive() {
 }
 
 #[test]
+fn status_and_explain_print_each_command_on_a_line_of_its_own_with_the_users_flags() {
+    let prose = format!("{}so patch it, or end the process.", "it waits, ".repeat(30));
+    let message = format!("{prose}\nkubectl patch pgc old -p 'a; b'\nSELECT pg_terminate_backend(7);");
+    let stalled = set(cluster(), "Stalled=True BackupsFound", 5, &message);
+    for screen in [status, explain] {
+        for width in [Some(60), None] {
+            let text = screen(&diagnose(&stalled), &style(width)).join("\n");
+            let commands = "process.\n  kubectl patch pgc old -p 'a; b' -n prod\n  SELECT pg_terminate_backend(7);\n";
+            assert!(text.contains(commands) && !text.contains("..."), "{text}");
+        }
+    }
+}
+
+#[test]
 fn a_command_in_a_message_stays_whole_on_a_narrow_terminal() {
     let command =
         "kubectl annotate pgc old -n prod --overwrite pgherd.dev/start-empty=3d201c95-0307-424d-8ae6-40f615cabd00";

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use pgherd_core::postgres::quote::{quote_identifier, quote_literal};
+use pgherd_core::{
+    message::render_command,
+    postgres::quote::{quote_identifier, quote_literal},
+};
 use tokio::time::Instant;
 
 use crate::postgres::sql::{Session, SqlError};
@@ -81,7 +84,7 @@ pub(super) async fn observe_holders(session: &Session) -> Result<Holders, SqlErr
 pub(super) struct Standstills(BTreeMap<(String, String), Instant>);
 
 impl Standstills {
-    /// Returns a sentence for each holder that needs a person. It ends with the statement that ends the holder.
+    /// Returns a sentence for each holder that needs a person. It has the statement that ends the holder.
     pub(super) fn name_blockers(&mut self, holders: Holders, now: Instant) -> Vec<String> {
         let before = std::mem::take(&mut self.0);
         let mut blockers = Vec::new();
@@ -93,10 +96,12 @@ impl Standstills {
         }
         blockers.extend(holders.prepared.iter().map(|(id, database)| {
             let (id, database) = (quote_literal(id), quote_identifier(database));
-            format!("an old prepared transaction holds transaction IDs. Commit it, or run this in the database {database}: ROLLBACK PREPARED {id}")
+            let end = render_command(format!("ROLLBACK PREPARED {id};"));
+ format!("the old prepared transaction {id} holds transaction IDs. Commit it or roll it back, in the database {database}{end}")
         }));
         blockers.extend(holders.sessions.iter().map(|pid| {
-            format!("the process {pid} holds old transaction IDs. This ends it: SELECT pg_terminate_backend({pid})")
+            let end = render_command(format!("SELECT pg_terminate_backend({pid});"));
+            format!("the process {pid} holds old transaction IDs, so end it{end}")
         }));
         blockers.truncate(NAMED);
         blockers
@@ -109,7 +114,8 @@ fn describe_slot(slot: &Slot, standing_for: Duration) -> Option<String> {
     let what = if slot.holds_old_id { "holds old transaction IDs" } else { "has held WAL for over an hour" };
     (holds_wal || slot.holds_old_id).then(|| {
         let name = quote_literal(&slot.name);
-        format!("the replication slot {name} {what}. Repair its consumer, or stop that and run: SELECT pg_drop_replication_slot({name})")
+        let end = render_command(format!("SELECT pg_drop_replication_slot({name});"));
+        format!("the replication slot {name} {what}. Repair its consumer, or stop that and drop the slot{end}")
     })
 }
 

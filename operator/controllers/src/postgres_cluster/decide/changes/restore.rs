@@ -12,6 +12,7 @@ use pgherd_core::{
         used_restores::UsedRestores,
         view::ClusterView,
     },
+    message::Message,
     quantity::render_bytes,
 };
 use pgherd_crds::v1alpha1::postgres_cluster::{RestorePhase, RestoreStatus};
@@ -118,7 +119,9 @@ fn describe(input: &PlanInput<'_>, step: &InPlaceStep, answer: Option<&RestoreAn
     // A newer request is checked beside a restore that can't be rolled back. Its refusal is what the user waits to hear.
     if let Some(wanted) = wanted.filter(|wanted| *wanted != id && matches!(step, InPlaceStep::Await { .. })) {
         let message = match answer {
-            Some(RestoreAnswer::Refused(why)) => Some(format!("{why}. The restore {id} has not ended either")),
+            Some(RestoreAnswer::Refused(why)) => {
+                Some(Message::parse(&format!("{why}. The restore {id} has not ended either")).to_string())
+            }
             _ => refusal.cloned(),
         };
         if message.is_some() {

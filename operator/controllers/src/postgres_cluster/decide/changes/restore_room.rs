@@ -1,6 +1,6 @@
 //! What follows when a restore in place does not fit on the volume: the volumes grow, or the user gets the command that helps. Pure.
 
-use pgherd_core::{agent_api::RestoreAnswer, quantity::render_bytes};
+use pgherd_core::{agent_api::RestoreAnswer, message::render_command, quantity::render_bytes};
 use pgherd_crds::Reason;
 
 use super::ChangesMemory;
@@ -42,12 +42,14 @@ pub fn judge_room(cluster: &ValidatedCluster, capacity: Option<u64>, answer: Res
         }
         _ => format!(r#"{{"size":"{gibibytes}Gi"}}"#),
     };
+    let (name, namespace) = (&cluster.name, &cluster.namespace);
+    let patch =
+        format!(r#"kubectl patch pgc {name} -n {namespace} --type=merge -p '{{"spec":{{"storage":{storage}}}}}'"#);
     RestoreAnswer::Refused(format!(
-        "the present data is kept beside the restored data, so the volume must hold {}. The restore begins by itself after this: \
-         kubectl patch pgc {} -n {} --type=merge -p '{{\"spec\":{{\"storage\":{storage}}}}}'",
+        "the present data is kept beside the restored data, so the volume must hold {}. The restore begins by itself once you have \
+         patched the size{}",
         render_bytes(total),
-        cluster.name,
-        cluster.namespace
+        render_command(patch)
     ))
 }
 

@@ -94,7 +94,9 @@ fn a_restore_that_lacks_room_waits_for_the_volumes_to_grow_or_names_the_command_
         RestoreAnswer::Refused(why) => why,
         other => panic!("{other:?}"),
     };
-    assert!(refusal(validated(SPEC), 10).ends_with(r#"--type=merge -p '{"spec":{"storage":{"size":"22Gi"}}}'"#));
+    assert!(
+        refusal(validated(SPEC), 10).trim_end().ends_with(r#"--type=merge -p '{"spec":{"storage":{"size":"22Gi"}}}'"#)
+    );
     assert!(refusal(limited("15Gi"), 10).contains(r#"{"size":"22Gi","autoGrow":{"maxSize":"22Gi"}}"#));
     assert!(refusal(limited("17Gi"), 17).contains("23Gi"), "it has grown to the limit, and that was not enough");
 

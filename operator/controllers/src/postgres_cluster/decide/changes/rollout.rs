@@ -22,6 +22,7 @@ use pgherd_core::{
             window::{is_time, next_opening},
         },
     },
+    message::render_command,
 };
 use pgherd_crds::{
     names::keys,
@@ -258,7 +259,8 @@ impl RolloutPlanner<'_> {
         }
         // Its volume may be there alone, and then no other node takes it.
         if let Some(node) = self.find_cordoned(step).filter(|_| !is_broken) {
-            return Some(format!("the next instance restarts once its node takes pods again: kubectl uncordon {node}"));
+            let uncordon = render_command(format!("kubectl uncordon {node}"));
+            return Some(format!("the next instance restarts once its node takes pods again{uncordon}"));
         }
         if let Some(stale) = self.find_other_collations().filter(|_| *step == RolloutStep::MovePrimary) {
             let has_other_processor = |status: &InstanceStatus| status.health.other_processor.is_some();

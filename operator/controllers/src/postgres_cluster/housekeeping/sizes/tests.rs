@@ -103,7 +103,7 @@ fn a_growth_that_the_driver_refuses_is_told_in_its_words() {
         find_failed_growth(&claim).map(|problem| problem.message)
     };
     assert_eq!(with("Resizing"), None);
-    let expected = "the volume a does not grow: modification rate exceeded; see kubectl describe pvc a";
+    let expected = "the volume a does not grow: modification rate exceeded; the Events of its claim say more";
     assert_eq!(with("ControllerResizeError").as_deref(), Some(expected));
     assert!(with("NodeResizeError").unwrap().starts_with("the volume a has grown, but its file system has not"));
 }

@@ -14,8 +14,8 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
     if let Some(health) = primary.map(|primary| &primary.health)
         && let Some(name) = &health.dropped_database
     {
-        let advice = health.dropped_database_advice.as_deref().map(|advice| advice.trim_end().to_owned());
-        let message = advice.unwrap_or_else(|| format!("the database {name:?} was dropped"));
+        let message =
+            health.dropped_database_advice.clone().unwrap_or_else(|| format!("the database {name:?} was dropped"));
         return Some(Draft::new(ACCESSIBLE, Status::False, Reason::DatabaseDropped, message));
     }
     if let Some(error) = primary.and_then(|primary| primary.health.housekeeping_error.as_ref()) {
@@ -41,8 +41,7 @@ pub(super) fn accessible(input: &StatusInput<'_>) -> Option<Draft> {
     if !roles.is_empty() {
         let names = name_some(roles);
         texts.push(format!(
-            "{names} can't log in, because the password is stored as MD5: set a new one with ALTER ROLE … PASSWORD, or allow the \
-             method md5 in spec.postgresql.pgHba"
+            "{names} can't log in, because the password is stored as MD5: set a new one, or allow the method md5 in spec.postgresql.pgHba"
         ));
     }
     let reason = if databases.is_empty() { Reason::Md5Passwords } else { Reason::LocaleMissing };

@@ -1,6 +1,6 @@
 //! Whether WAL reaches the object store.
 
-use pgherd_core::{agent_api::ArchiveStatus, backup::fault::StoreFault};
+use pgherd_core::{agent_api::ArchiveStatus, backup::fault::StoreFault, message::render_command};
 use pgherd_crds::{
     Reason,
     v1alpha1::{
@@ -126,9 +126,9 @@ fn find_replaced_archiver(input: &StatusInput<'_>) -> Option<String> {
         .iter()
         .find(|name| matches!(name.as_str(), "archive_command" | "archive_library"))?;
     Some(format!(
-        "ALTER SYSTEM has set {name} on {}, so PostgreSQL discards WAL that pgherd has not archived. Run: ALTER SYSTEM RESET {name}; \
-         SELECT pg_reload_conf();",
-        primary.pod
+        "ALTER SYSTEM has set {name} on {}, so PostgreSQL discards WAL that pgherd has not archived. Reset it there{}",
+        primary.pod,
+        render_command(format!("ALTER SYSTEM RESET {name};")) + &render_command("SELECT pg_reload_conf();")
     ))
 }
 

@@ -1,6 +1,6 @@
 //! The condition `ChangesProceed`: a planned change that does not happen is never silent.
 
-use pgherd_core::cluster::changes::Change;
+use pgherd_core::{cluster::changes::Change, message::join_findings};
 use pgherd_crds::{
     Reason,
     v1alpha1::{
@@ -34,12 +34,8 @@ pub(super) fn changes_proceed(input: &StatusInput<'_>) -> Option<Draft> {
     let waiting = turn.waiting.iter().filter_map(|change| Some((name_waiting(*change), turn.why_waiting(*change)?)));
     let all: Vec<(Reason, String)> = ended.chain(waiting).collect();
     let ((reason, why), others) = all.split_first()?;
-    let mut message = why.clone();
-    for (reason, why) in others {
-        // A command stands alone on its line, so that it can be copied.
-        let separator = if message.contains('\n') { "\n" } else { "; " };
-        message = format!("{message}{separator}{reason}: {why}");
-    }
+    let others = others.iter().map(|(reason, why)| format!("{reason}: {why}"));
+    let message = join_findings(std::iter::once(why.clone()).chain(others));
     Some(Draft::new(CHANGES_PROCEED, Status::False, *reason, message))
 }
 

@@ -1,6 +1,6 @@
 //! The condition `CleanupProceeds`: whether the primary can reuse transaction IDs and remove WAL.
 
-use pgherd_core::{agent_api::Wraparound, postgres::quote::quote_identifier};
+use pgherd_core::{agent_api::Wraparound, message::join_findings, postgres::quote::quote_identifier};
 use pgherd_crds::{Reason, v1alpha1::conditions::CLEANUP_PROCEEDS};
 
 use super::{Draft, StatusInput};
@@ -14,7 +14,7 @@ pub(super) fn cleanup_proceeds(input: &StatusInput<'_>) -> Option<Draft> {
     let (reason, danger) = primary.health.wraparound.as_ref().map(describe).unzip();
     let findings: Vec<String> = danger.into_iter().chain(primary.health.cleanup_blockers.iter().cloned()).collect();
     (!findings.is_empty()).then(|| {
-        let message = format!("{}: {}", primary.pod, findings.join("; "));
+        let message = format!("{}: {}", primary.pod, join_findings(&findings));
         Draft::new(CLEANUP_PROCEEDS, Status::False, reason.unwrap_or(Reason::CleanupBlocked), message)
     })
 }

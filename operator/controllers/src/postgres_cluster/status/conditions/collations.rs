@@ -1,6 +1,9 @@
 //! The condition `CollationsCurrent`.
 
-use pgherd_core::agent_api::{IndexRepair, InstanceStatus};
+use pgherd_core::{
+    agent_api::{IndexRepair, InstanceStatus},
+    message::join_findings,
+};
 use pgherd_crds::{Reason, v1alpha1::conditions::COLLATIONS_CURRENT};
 
 use super::{Draft, StatusInput, name_some};
@@ -27,7 +30,7 @@ fn describe_repair(repair: &IndexRepair) -> Option<(Reason, String)> {
     if databases.is_empty() && problems.is_empty() {
         return None;
     }
-    let mut sentences = problems.clone();
+    let mut sentences = Vec::from_iter((!problems.is_empty()).then(|| join_findings(problems)));
     if problems.is_empty() {
         let named = name_some(databases);
         sentences.push(format!("pgherd rebuilds the indexes of {named} for this image's sort order and processor"));

@@ -1,5 +1,6 @@
 //! The conditions `InstancesCurrent` and `AgentsSupported`.
 
+use pgherd_core::message::join_findings;
 use pgherd_crds::{
     Reason,
     consent::{ACCEPT_UPGRADE, Consent},
@@ -55,7 +56,7 @@ pub(super) fn instances_current(input: &StatusInput<'_>) -> Draft {
     let of_volumes = volumes.map(|problem| problem.message.clone());
     let restart = restart.filter(|_| reason != Reason::AlterSystem);
     let texts = refused.into_iter().chain(of_volumes).chain(restart.map(|(_, text)| text)).chain(altered);
-    Draft::new(INSTANCES_CURRENT, Status::False, reason, texts.collect::<Vec<_>>().join("; "))
+    Draft::new(INSTANCES_CURRENT, Status::False, reason, join_findings(texts))
 }
 
 /// Only there while it is False.
@@ -102,7 +103,7 @@ fn name_outdated(input: &StatusInput<'_>, by_hand: bool) -> Option<(Reason, Stri
             )),
             Some(Outdated::Template | Outdated::Volumes) => of_template.push(pod.name.as_str()),
             Some(Outdated::Parameters(names)) => {
-                texts.push(format!("{} runs with an earlier value of {}", pod.name, names.join(", ")));
+                texts.push(format!("{} runs with an earlier value of {}", pod.name, name_some(&names)));
             }
             None => {}
         }

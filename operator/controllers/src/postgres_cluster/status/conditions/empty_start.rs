@@ -1,6 +1,6 @@
 //! Why a new cluster does not start empty, and the ways on.
 
-use pgherd_core::agent_api::EmptyStartRefusal;
+use pgherd_core::{agent_api::EmptyStartRefusal, message::render_command};
 use pgherd_crds::{Reason, consent::Consent};
 
 use super::{StatusInput, Why, why};
@@ -11,19 +11,20 @@ pub(super) fn find_refusal(input: &StatusInput<'_>) -> Option<Why> {
     let ValidatedCluster { name, namespace, uid, empty_start, .. } = input.cluster;
     let EmptyStart::Guarded(guarded) = empty_start else { return None };
     let refusal = find_reported(input)?;
-    let command = Consent::StartEmpty.offer(uid).render_command(name, namespace);
+    let annotate = render_command(Consent::StartEmpty.offer(uid).render_command(name, namespace));
     Some(match refusal {
         EmptyStartRefusal::StoreFails(_) => {
-            let message = format!("{refusal}. pgherd keeps asking. To start empty without an answer, run:\n{command}");
+            let message = format!(
+                "{refusal}. pgherd keeps asking. To start empty without an answer, annotate the cluster{annotate}"
+            );
             why(Reason::WaitingForStore, message)
         }
         EmptyStartRefusal::BackupsFound(found) => {
             let patch = build_restore_patch(guarded, name, namespace, found);
+            let patch = render_command(format!("kubectl patch pgc {name} -n {namespace} --type=merge -p '{patch}'"));
             let message = format!(
-                "{found}, so the cluster does not start empty. To restore them, run:\n\
-                 kubectl patch pgc {name} -n {namespace} --type=merge -p '{patch}'\n\
-                 To start empty this one time, run:\n{command}\n\
-                 For a throwaway cluster that always starts empty, set spec.backup.restoreOnCreate to Never"
+                "{found}, so the cluster does not start empty. To restore them, patch the cluster{patch}. To start empty this one time, \
+                 annotate it{annotate}. For a throwaway cluster that always starts empty, set spec.backup.restoreOnCreate to Never"
             );
             why(Reason::BackupsFound, message)
         }

@@ -3,6 +3,7 @@
 use pgherd_core::{
     backup::lost::{BranchVerdict, LostBranch, find_dismissed},
     cluster::removal::commits::{TailStorage, Whereabouts},
+    message::render_command,
 };
 use pgherd_crds::{Reason, consent::Consent, v1alpha1::conditions::HISTORY_COMPLETE};
 
@@ -67,7 +68,7 @@ pub(super) fn history_complete(input: &StatusInput<'_>) -> Option<Draft> {
         .map(|finding| describe(name, input.cluster.store.is_some(), finding))
         .collect();
     let command = Consent::LostCommits.offer(newest).render_command(name, &input.cluster.namespace);
-    let message = format!("{}. To dismiss this, run:\n{command}", sentences.join(". "));
+    let message = format!("{}. To dismiss this, annotate the cluster{}", sentences.join(". "), render_command(command));
     Some(Draft::new(HISTORY_COMPLETE, Status::False, Reason::CommitsLost, message))
 }
 
@@ -102,9 +103,11 @@ fn describe(cluster: &str, has_store: bool, (branch, place): Finding<'_>) -> Str
             "{found}. No copy can open them before the archive has them. The entry of {pod} in status.members says where their WAL is"
         ),
         CommitsLocation::Archive => format!(
-            "{found}. They are kept until {}. To open them in a copy, run kubectl pgherd restore {cluster} --to latest --timeline \
-             {timeline} --into {cluster}-lost",
-            branch.kept_until()
+            "{found}. They are kept until {}. To open them, restore a copy{}",
+            branch.kept_until(),
+            render_command(format!(
+                "kubectl pgherd restore {cluster} --to latest --timeline {timeline} --into {cluster}-lost"
+            ))
         ),
     }
 }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use pgherd_core::postgres::parameters::is_reserved;
+use pgherd_core::{
+    message::{name_some, render_command},
+    postgres::parameters::is_reserved,
+};
 
 use super::{StatusInput, pooler::name_refused_settings};
 use crate::postgres_cluster::observe::ObservedPod;
@@ -22,22 +25,20 @@ pub(super) fn name_refused(input: &StatusInput<'_>) -> BTreeSet<String> {
 
 /// By ALTER SYSTEM, on which instance.
 pub(super) fn name_altered(input: &StatusInput<'_>) -> Option<String> {
-    let free = list_altered(input, |name| !is_reserved(name)).map(|names| {
-        format!(
-            "ALTER SYSTEM has set {names}, which is lost when the server restarts or its role changes: set it in \
-             spec.postgresql.parameters, then run ALTER SYSTEM RESET"
-        )
-    });
-    let reserved = list_altered(input, is_reserved)
-        .map(|names| format!("ALTER SYSTEM has set {names}, which pgherd manages: run ALTER SYSTEM RESET"));
-    reserved.into_iter().chain(free).reduce(|first, second| format!("{first}; {second}"))
+    let managed = describe_altered(input, is_reserved, "which pgherd manages: reset it there");
+    let fix = "which is lost when the server restarts or its role changes: set it in spec.postgresql.parameters, then reset it there";
+    let free = describe_altered(input, |name| !is_reserved(name), fix);
+    managed.into_iter().chain(free).reduce(|first, second| format!("{first}; {second}"))
 }
 
-fn list_altered(input: &StatusInput<'_>, is_wanted: fn(&str) -> bool) -> Option<String> {
+fn describe_altered(input: &StatusInput<'_>, is_wanted: fn(&str) -> bool, fix: &str) -> Option<String> {
+    let mut commands = String::new();
     let altered = input.observed.pods.iter().filter_map(|pod| {
         let names: Vec<&str> =
             pod.status()?.altered_parameters.iter().map(String::as_str).filter(|name| is_wanted(name)).collect();
-        (!names.is_empty()).then(|| format!("{} on {}", names.join(", "), pod.name))
+        commands.extend(names.iter().map(|name| render_command(format!("ALTER SYSTEM RESET {name};"))));
+        (!names.is_empty()).then(|| format!("{} on {}", name_some(&names), pod.name))
     });
-    altered.reduce(|first, second| format!("{first}; {second}"))
+    let names = altered.reduce(|first, second| format!("{first}; {second}"))?;
+    Some(format!("ALTER SYSTEM has set {names}, {fix}{commands}"))
 }

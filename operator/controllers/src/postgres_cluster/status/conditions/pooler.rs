@@ -1,6 +1,9 @@
 //! The conditions `PoolerAvailable`, `PoolsHaveRoom` and `PoolerSecure`, and the settings that PgBouncer refuses.
 
-use pgherd_core::agent_api::{ParameterFault, PoolName, lets_clients_change_roles};
+use pgherd_core::{
+    agent_api::{ParameterFault, PoolName, lets_clients_change_roles},
+    message::render_command,
+};
 use pgherd_crds::{
     Reason,
     consent::Consent,
@@ -125,7 +128,10 @@ pub(super) fn find_refused_mode(input: &StatusInput<'_>) -> Option<Draft> {
     };
     let refused: String = cluster.poolers.iter().filter_map(describe).collect();
     let command = Consent::PoolerFlaw.offer(POOLER_FLAW).render_command(&cluster.name, &cluster.namespace);
-    let message = format!("{refused}If all roles trust each other, accept the flaw:\n{command}");
+    let message = format!(
+        "{refused}If all roles trust each other, annotate the cluster to accept the flaw{}",
+        render_command(command)
+    );
     (!refused.is_empty()).then(|| Draft::new(SPEC_FOLLOWED, Status::False, Reason::PoolModeRefused, message))
 }
 

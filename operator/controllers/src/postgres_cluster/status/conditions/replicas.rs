@@ -1,6 +1,9 @@
 //! The condition `ReplicasReady`.
 
-use pgherd_core::agent_api::{InstanceStatus, ReplicaLag};
+use pgherd_core::{
+    agent_api::{InstanceStatus, ReplicaLag},
+    message::join_findings,
+};
 use pgherd_crds::{
     Reason,
     v1alpha1::{
@@ -42,7 +45,7 @@ pub(super) fn replicas_ready(input: &StatusInput<'_>, members: &[MemberStatus]) 
         .collect();
     let is_locked_out = others.iter().filter_map(|pod| pod.status()).any(|status| status.health.lockout.is_some());
     let verb = if is_locked_out { "serve reads" } else { "stream from the primary" };
-    let message = format!("{} of {wanted} replicas {verb}; {}", streaming.len(), states.join("; "));
+    let message = format!("{} of {wanted} replicas {verb}; {}", streaming.len(), join_findings(states));
     Draft::new(REPLICAS_READY, Status::False, Reason::NotStreaming, message.trim_end_matches("; "))
 }
 
@@ -60,7 +63,7 @@ fn find_stale(input: &StatusInput<'_>, streaming: &[&ObservedPod]) -> Option<Dra
     stale.sort_by_key(|(_, lag)| !lag.is_stalled);
     let reason = if stale.first()?.1.is_stalled { Reason::ReplayStalled } else { Reason::ReplicaBehind };
     let texts: Vec<String> = stale.iter().map(|(status, lag)| describe_stale(input, status, *lag)).collect();
-    Some(Draft::new(REPLICAS_READY, Status::False, reason, texts.join("; ")))
+    Some(Draft::new(REPLICAS_READY, Status::False, reason, join_findings(texts)))
 }
 
 fn describe_stale(input: &StatusInput<'_>, status: &InstanceStatus, lag: ReplicaLag) -> String {

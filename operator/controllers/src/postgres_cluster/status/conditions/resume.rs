@@ -4,6 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use pgherd_core::{
     agent_api::{Presence, Standing},
     backup::resume::ResumeBlocker,
+    message::render_command,
 };
 use pgherd_crds::{Reason, consent::Consent, v1alpha1::conditions::RESTORED_ON_CREATE};
 
@@ -25,7 +26,10 @@ pub(super) fn find_blocker(input: &StatusInput<'_>) -> Option<Why> {
         ResumeBlocker::InUse => why(Reason::ArchiveInUse, blocker.to_string()),
         ResumeBlocker::Doubt(doubt) => {
             let command = Consent::RestoreAnyway.offer(&cluster.uid).render_command(&cluster.name, &cluster.namespace);
-            why(Reason::RestoreInDoubt, format!("{doubt}. To restore anyway, run:\n{command}"))
+            why(
+                Reason::RestoreInDoubt,
+                format!("{doubt}. To restore anyway, annotate the cluster{}", render_command(command)),
+            )
         }
         _ => why(Reason::RestoreOnCreateBlocked, blocker.to_string()),
     })

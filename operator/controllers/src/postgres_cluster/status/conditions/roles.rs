@@ -1,6 +1,9 @@
 //! Whether the roles of `spec.roles` are there: as the spec has them now, and in the data of this term.
 
-use pgherd_core::postgres::roles::RoleProblem;
+use pgherd_core::{
+    message::{join_findings, name_some},
+    postgres::roles::RoleProblem,
+};
 use pgherd_crds::{Reason, v1alpha1::conditions::ROLES_CURRENT};
 
 use super::{Draft, StatusInput, Why};
@@ -31,15 +34,15 @@ pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {
 }
 
 fn describe(problems: &[RoleProblem], missing_secrets: &[String]) -> Draft {
-    let texts: Vec<String> = problems.iter().map(|problem| format!("{}: {}", problem.role, problem.message)).collect();
+    let findings = join_findings(problems.iter().map(|problem| format!("{}: {}", problem.role, problem.message)));
     match (problems, missing_secrets) {
         ([], _) => Draft::new(ROLES_CURRENT, Status::True, Reason::Current, ""),
         _ if problems.iter().all(|problem| problem.last_declarer.is_some()) => {
-            Draft::new(ROLES_CURRENT, Status::False, Reason::RightsRemain, texts.join("; "))
+            Draft::new(ROLES_CURRENT, Status::False, Reason::RightsRemain, findings)
         }
-        (_, []) => Draft::new(ROLES_CURRENT, Status::False, Reason::RoleRefused, texts.join("; ")),
+        (_, []) => Draft::new(ROLES_CURRENT, Status::False, Reason::RoleRefused, findings),
         _ => {
-            let message = format!("there is no Secret {} yet; {}", missing_secrets.join(", "), texts.join("; "));
+            let message = format!("there is no Secret {} yet; {findings}", name_some(missing_secrets));
             Draft::new(ROLES_CURRENT, Status::False, Reason::RoleSecretMissing, message)
         }
     }

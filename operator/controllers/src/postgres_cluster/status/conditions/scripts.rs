@@ -1,6 +1,6 @@
 //! Whether the scripts of `spec.scripts` have run, as the spec has them now and in the data of this term.
 
-use pgherd_core::agent_api::Bootstrap;
+use pgherd_core::{agent_api::Bootstrap, message::join_findings};
 use pgherd_crds::{Reason, v1alpha1::conditions::SCRIPTS_CURRENT};
 
 use super::{Draft, StatusInput, Why, recovery_skipped};
@@ -68,7 +68,7 @@ fn judge_done(input: &StatusInput<'_>, outdated: &[String], masking: &Masking) -
     });
     let remarks: Vec<String> = unerased.chain(changed).chain(of_this_copy).chain(of_copies).chain(staying).collect();
     let reason = if masking.unerased.is_empty() { Reason::Current } else { Reason::OldValuesRemain };
-    Draft::new(SCRIPTS_CURRENT, Status::True, reason, remarks.join("; "))
+    Draft::new(SCRIPTS_CURRENT, Status::True, reason, join_findings(remarks))
 }
 
 /// A cluster is not Ready before its scripts have run. A suspended one would wait for ever.

@@ -1,5 +1,6 @@
 //! The condition `SpecFollowed`: settings that have no effect, or not yet.
 
+use pgherd_core::message::join_findings;
 use pgherd_crds::v1alpha1::conditions::SPEC_FOLLOWED;
 
 use super::{Draft, StatusInput, of_problems, pooler::find_refused_mode};
@@ -14,5 +15,5 @@ pub(super) fn spec_followed(input: &StatusInput<'_>) -> Option<Draft> {
     findings
         .into_iter()
         .flatten()
-        .reduce(|all, next| Draft { message: format!("{}; {}", all.message, next.message), ..all })
+        .reduce(|all, next| Draft { message: join_findings([&all.message, &next.message]), ..all })
 }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use pgherd_core::agent_api::{Bootstrap, FollowerStatus, TroubleKind};
+use pgherd_core::{
+    agent_api::{Bootstrap, FollowerStatus, TroubleKind},
+    message::join_findings,
+};
 use pgherd_crds::{
     Reason,
     v1alpha1::{
@@ -179,7 +182,7 @@ pub(super) fn clients_admitted(input: &StatusInput<'_>) -> Option<Draft> {
     let certain = list_lockouts(input).into_iter().filter(ClientLockout::is_certain);
     let texts: Vec<String> = certain.map(|lockout| lockout.message).collect();
     (!texts.is_empty())
-        .then(|| Draft::new(CLIENTS_ADMITTED, Status::False, Reason::ClientsLockedOut, texts.join(". Also, ")))
+        .then(|| Draft::new(CLIENTS_ADMITTED, Status::False, Reason::ClientsLockedOut, join_findings(&texts)))
 }
 
 fn name_trouble(kind: TroubleKind) -> Reason {
@@ -205,7 +208,7 @@ fn instances_current(input: &StatusInput<'_>) -> Draft {
     let (outdated, refused) =
         (outdated.map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(", "), name_refused(input));
     if !refused.is_empty() {
-        not_current(Reason::ParametersRefused, Vec::from_iter(refused).join("; "))
+        not_current(Reason::ParametersRefused, join_findings(refused))
     } else if let Some(problem) = &input.applied.volumes {
         not_current(problem.reason, problem.message.clone())
     } else if !outdated.is_empty() && cluster.updates.strategy == UpdateStrategy::OnDelete {

@@ -1,5 +1,6 @@
 //! Whether instances have room to write, and whether their volumes stay.
 
+use pgherd_core::message::render_command;
 use pgherd_crds::{
     Reason,
     names::keys,
@@ -16,7 +17,7 @@ use crate::{
 };
 
 const RAISE: &str = "Raise spec.storage.size or spec.walStorage.size (with autoGrow, its maxSize), or delete data";
-const GROWING: &str = "A larger volume is requested already; kubectl describe pvc shows how far it is";
+const GROWING: &str = "A larger volume is requested already, and the Events of its claim show how far it is";
 
 /// Clients see errors long before PostgreSQL stops for lack of room. Only there while it is so.
 pub(super) fn volumes_have_room(input: &StatusInput<'_>) -> Option<Draft> {
@@ -77,11 +78,12 @@ fn advise_on_primary(input: &StatusInput<'_>, primary: &ObservedPod) -> String {
         ),
     };
     let volumes: Vec<&str> = primary.deleted_claims().iter().map(|claim| claim.volume.as_str()).collect();
+    let retain = r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#;
     format!(
-        "Do not delete the pod {}. Restarts, hibernation and evictions wait. {remedy}. To keep the volume whatever happens to the pod: \
-         kubectl patch pv {} -p '{{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}'",
+        "Do not delete the pod {}. Restarts, hibernation and evictions wait. {remedy}. To keep the volume whatever happens to the pod, \
+         patch its reclaim policy{}",
         primary.name,
-        volumes.join(" ")
+        render_command(format!("kubectl patch pv {} -p '{retain}'", volumes.join(" ")))
     )
 }
 

@@ -1,6 +1,6 @@
 //! The findings in the catalogs: sort orders, locales, extensions, passwords, and what WAL does not carry.
 
-use pgherd_core::agent_api::Readiness;
+use pgherd_core::{agent_api::Readiness, message::render_command};
 use tokio_postgres::error::SqlState;
 
 use super::{super::clients::PASSWORDS, TIMEOUT};
@@ -127,17 +127,23 @@ async fn list_replaced_passwords(agent: &Agent, session: &Session) -> Result<Vec
 }
 
 /// The statement that lets the agent in. Its effect arrives with the source's WAL.
-pub(super) fn find_login_remedy(error: &SqlError) -> Option<&'static str> {
+pub(super) fn find_login_remedy(error: &SqlError) -> Option<String> {
     let remedies = [
         (
             SqlState::INVALID_AUTHORIZATION_SPECIFICATION,
-            "CREATE ROLE postgres SUPERUSER LOGIN, or ALTER ROLE if that role exists",
+            "Create the role, or let it log in,",
+            "CREATE ROLE postgres SUPERUSER LOGIN;",
         ),
-        (SqlState::INSUFFICIENT_PRIVILEGE, "ALTER ROLE postgres SUPERUSER"),
-        (SqlState::UNDEFINED_DATABASE, "CREATE DATABASE postgres"),
-        (SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, "ALTER DATABASE postgres ALLOW_CONNECTIONS true"),
+        (SqlState::INSUFFICIENT_PRIVILEGE, "Make the role a superuser", "ALTER ROLE postgres SUPERUSER;"),
+        (SqlState::UNDEFINED_DATABASE, "Create the database", "CREATE DATABASE postgres;"),
+        (
+            SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+            "Open the database",
+            "ALTER DATABASE postgres ALLOW_CONNECTIONS true;",
+        ),
     ];
-    remedies.into_iter().find(|(code, _)| find_login_code(error) == Some(code)).map(|(_, remedy)| remedy)
+    let (_, what, statement) = remedies.into_iter().find(|(code, ..)| find_login_code(error) == Some(code))?;
+    Some(format!(". {what} on the source{}", render_command(statement)))
 }
 
 fn find_login_code(error: &SqlError) -> Option<&SqlState> {

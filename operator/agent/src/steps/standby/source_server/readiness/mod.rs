@@ -62,7 +62,7 @@ async fn check(agent: &Agent) -> Result<Readiness, StepError> {
         Ok(session) => session,
         Err(error) => {
             let Some(said) = error.refusal() else { return Err(error.into()) };
-            let remedy = catalog::find_login_remedy(&error).map(|remedy| format!(". Run this on the source: {remedy}"));
+            let remedy = catalog::find_login_remedy(&error);
             let why = format!(
                 "pgherd needs the superuser postgres and the database postgres: {}",
                 explain_refusal(&error, said)
