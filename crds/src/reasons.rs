@@ -49,11 +49,23 @@ pub struct LastResort {
     pub loses: &'static str,
 }
 
+/// Words that were merged into another one. Programs of 0.12.0 write them, and stored objects have them.
+const MERGED: [(Reason, &[&str]); 4] = [
+    (Reason::AsExpected, &["Settled", "NotStalled", "NotBlocked", "NotSuspended"]),
+    (
+        Reason::AttemptFailed,
+        &["ServerNotStarted", "ServerSlow", "NoSpace", "WrongVersion", "RestoreFailed", "VerificationFailed"],
+    ),
+    (Reason::NoPrimaryYet, &["NoRegister"]),
+    (Reason::WaitingForBackup, &["BackupRunning"]),
+];
+
 impl Reason {
     /// None for a word that this version does not know.
     #[must_use]
     pub fn parse(word: &str) -> Option<Self> {
-        Self::ALL.iter().copied().find(|reason| reason.as_str() == word)
+        let merged = || MERGED.iter().find(|(_, words)| words.contains(&word)).map(|(reason, _)| *reason);
+        Self::ALL.iter().copied().find(|reason| reason.as_str() == word).or_else(merged)
     }
 }
 
@@ -102,5 +114,6 @@ mod tests {
     fn a_word_is_found_by_its_exact_spelling() {
         assert_eq!(Reason::parse("OOMKilled"), Some(Reason::OOMKilled));
         assert_eq!(Reason::parse("oomkilled"), None);
+        assert_eq!(Reason::parse("NoRegister"), Some(Reason::NoPrimaryYet), "an operator of 0.12.0 writes it");
     }
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# drift.sh CRDGEN : fails if a generated file is not what its source says, or if the product names a release that it no longer supports.
+# drift.sh CRDGEN : fails if a generated file is not what its source says, if the status has grown, or if the product names a release that it no longer supports.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -17,6 +17,12 @@ version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -n 1)
 for chart in charts/*/Chart.yaml; do
   [ "$(grep -cxE "(version|appVersion): $version" "$chart")" = 2 ] || fail "$chart is not of version $version: run \`make chart\`"
 done
+
+# A user has to learn each condition and each word, so a new one takes the place of an old one.
+conditions=$(grep -c '^pub const [A-Z_]*: &str' crds/src/v1alpha1/conditions.rs)
+[ "$conditions" -le 54 ] || fail "there are $conditions conditions, and at most 54 are allowed: merge some"
+words=$(grep -o '<a id=' docs/status-words.md | wc -l)
+[ "$words" -le 358 ] || fail "there are $words status words, and at most 358 are allowed: merge some that never need the user"
 
 previous=$(sed -nE 's/^## ([0-9.]+)(,.*)?$/\1/p' CHANGELOG.md | sed -n 2p)
 grep -qF "OLDEST_SUPPORTED: [u32; 3] = [${previous//./, }];" operator/core/src/agent_api/version.rs ||

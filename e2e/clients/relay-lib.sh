@@ -23,7 +23,7 @@ sql() { as_role "$1" psql -wXAtq -v ON_ERROR_STOP=1 -d "$(read_uri "$1/$2")" -c 
 
 is_ready() {
   k wait --for=condition=Ready --timeout=1s postgrescluster/shop &&
-    k wait --for=condition=RelayAvailable --timeout=1s postgrescluster/shop &&
+    [[ $(read_status attention) != *RelayNotReady* ]] &&
     [ "$(read_status readyInstances)" = 3/3 ] &&
     [ "$(k get deployment shop-pooler -o 'jsonpath={.status.readyReplicas}')" = 2 ]
 }

@@ -37,7 +37,7 @@ expect() {
 # Work that is under way.
 expect_status Progressing pgherd.dev Backup null
 expect_status Progressing pgherd.dev PostgresCluster '{observedGeneration: 1, conditions: [{type: Ready, status: "True"}]}'
-expect Progressing PostgresCluster Ready=False:NoPrimaryYet Stalled=False:NotStalled
+expect Progressing PostgresCluster Ready=False:NoPrimaryYet Stalled=False:AsExpected
 expect Progressing BackupSchedule Ready=False:ClusterNotFound Reconciling=True:ClusterNotFound Stalled=False:ClusterNotFound
 expect Progressing PostgresRole Ready=False:RoleRefused Reconciling=True:RoleRefused
 expect Progressing Backup Ready=False:Running
@@ -60,7 +60,7 @@ expect Degraded PostgresCluster Ready=True:Ready ChangesProceed=False:RestoreRef
 expect Degraded PostgresCluster Ready=True:Ready InstancesCurrent=False:VolumeExpansionRefused
 expect Degraded PostgresCluster Ready=True:Ready BackupHealthy=True:EarlierDatabase
 expect Degraded PostgresCluster Ready=False:BackupsFound Stalled=True:BackupsFound
-expect Progressing PostgresCluster Ready=False:WaitingForStore Stalled=False:NotStalled
+expect Progressing PostgresCluster Ready=False:WaitingForStore Stalled=False:AsExpected
 expect Degraded PostgresCluster Ready=True:ArchiveRefused Archiving=False:ArchiveRefused
 expect Degraded Backup Ready=False:SourceLost Stalled=True:SourceLost
 

@@ -468,7 +468,7 @@ reasons! {
         "correct `spec.backup.objectStore`: `kubectl edit pgc CLUSTER`";
     ArchiveRefused | ForeignArchive => NeedsYou, "another cluster archives its WAL under the same prefix, or the archive has another history",
         "set another `spec.backup.objectStore.prefix`", "recover.md#give-the-new-cluster-its-own-prefix";
-    WaitingForBackup | NoPrimary | NoSource | SourceBehind | Retrying | Evicted | LocalBackupNotBegun | LocalBackupLost | RunLeftOut | BackupRunning
+    WaitingForBackup | NoPrimary | NoSource | SourceBehind | Retrying | Evicted | LocalBackupNotBegun | LocalBackupLost | RunLeftOut
         | DeletingData => Lengthy, "a backup is waiting, running or being deleted", "wait, and watch it: `kubectl get pgb -w`";
     JobNotStarting | JobNameTaken | JobFailed | OOMKilled | OutcomeLost | BadConfig | PruneFailed | DeletionFailed => NeedsYou,
         "a Job failed or did not start", "read its Events and its log: `kubectl describe job NAME; kubectl logs job/NAME`";
@@ -482,7 +482,7 @@ reasons! {
         "restore it by hand with `pgherd restore`", "backup-by-hand.md";
     AmcheckFailed | VerifyBackupFailed | ServerFailed => NeedsYou, "a test restore found damage",
         "check the cluster itself: `kubectl exec POD -c postgres -- env PGOPTIONS=-cdefault_transaction_read_only=off pg_amcheck --all --install-missing`";
-    ServerNotStarted | ServerSlow | NoSpace | WrongVersion | RestoreFailed | VerificationFailed | AttemptFailed => Passing,
+    AttemptFailed => Passing,
         "a test restore or a dump could not run, and will be tried again", "read the cause: `kubectl describe pgbs NAME`";
     StatementFailed | NoDatabase => NeedsYou, "your SQL check failed on a test restore",
         "check the data, then correct the statement if it is wrong: `kubectl edit pgbs NAME`";
@@ -494,7 +494,7 @@ reasons! {
         r#"wait, or keep its data: `kubectl patch pgb NAME --type=merge -p '{"spec":{"deletionPolicy":"Retain"}}'`"#;
 
     // Words of many objects.
-    NoRegister | NoPrimaryYet | RolesPending | Routing | PoolerStarting | ChangingVoters | ScalingDown | Hibernating | Waking | VolumesGoing | Updating | Checking
+    NoPrimaryYet | RolesPending | Routing | PoolerStarting | ChangingVoters | ScalingDown | Hibernating | Waking | VolumesGoing | Updating | Checking
         | Stopping | Starting | Initializing => Passing, "pgherd is working on it", "wait, and watch it: `kubectl pgherd status CLUSTER -w`";
     Bootstrapping | Restoring | Upgrading | Cloning | Rewinding | Copying | Running | ScriptsPending | ScriptsPostponed => Lengthy,
         "pgherd is working on it, which takes long with much data", "wait, and watch it: `kubectl pgherd status CLUSTER -w`";
@@ -505,6 +505,6 @@ reasons! {
     WritesMoved => Fine, "a migration has moved the writes to another cluster, and the Services lead there", "", "move.md";
     OnPreferredNode => Fine, "the primary runs on a node that `spec.primary` prefers", "";
     Pruned | Deleted => Fine, "old backups were deleted", "";
-    Ready | Serving | Streaming | Current | Settled | NotStalled | NotBlocked | NotSuspended | Archiving | NothingArchivedYet | Restorable
+    Ready | Serving | Streaming | Current | AsExpected | Archiving | NothingArchivedYet | Restorable
         | Scheduled | Verified | Dumped | Passed | Accepted | Completed | Promoted | Primary | Replica => Fine, "all is well", "";
 }

@@ -20,7 +20,7 @@ pub const CHANGES_PROCEED: &str = "ChangesProceed";
 pub const COLLATIONS_CURRENT: &str = "CollationsCurrent";
 /// `spec.bootstrap.recovery` was not carried out, since the cluster's volumes had a database already. With the reason of the same name, clients are refused. Only there while it is True.
 pub const RECOVERY_SKIPPED: &str = "RecoverySkipped";
-/// Clients can open every database, and every role can log in. Only there while it is False.
+/// Clients can open every database, every role can log in, and each node has its relay. Only there while it is False.
 pub const ACCESSIBLE: &str = "Accessible";
 /// The roles and databases of `spec.roles` are as it says. Only there where there are any.
 pub const ROLES_CURRENT: &str = "RolesCurrent";
@@ -34,8 +34,6 @@ pub const VOLUMES_HAVE_ROOM: &str = "VolumesHaveRoom";
 pub const VOLUMES_STAY: &str = "VolumesStay";
 /// PgBouncer takes connections. Only there with `spec.pooler` or `spec.replicaPooler`.
 pub const POOLER_AVAILABLE: &str = "PoolerAvailable";
-/// Each node that runs has a ready relay. Only there with `spec.relay`.
-pub const RELAY_AVAILABLE: &str = "RelayAvailable";
 /// No clients of a pooler have been waiting for a minute. A hint, and only there while it is False.
 pub const POOLS_HAVE_ROOM: &str = "PoolsHaveRoom";
 /// No transaction has held other sessions up for a minute. A hint, and only there while it is False.
@@ -90,9 +88,7 @@ pub const SCHEDULES_HEALTHY: &str = "SchedulesHealthy";
 pub const RESOURCES_REQUESTED: &str = "ResourcesRequested";
 /// The primary runs on a preferred node. A hint, and only there with `spec.primary`.
 pub const PRIMARY_PLACED: &str = "PrimaryPlaced";
-/// In a synchronous cluster that spans zones, each commit waits for another zone than the primary's. A hint, and only there while it is False.
-pub const COMMITS_SPAN_ZONES: &str = "CommitsSpanZones";
-/// In mode `Preferred`, a commit is on the disk of a replica too. Only there while it is False.
+/// A commit is on the disk of a replica too, and in another zone if the cluster spans zones. Only there while it is False.
 pub const COMMITS_REPLICATED: &str = "CommitsReplicated";
 /// The second object store has what the first one has. Only there with `spec.backup.mirror`.
 pub const MIRROR_CURRENT: &str = "MirrorCurrent";

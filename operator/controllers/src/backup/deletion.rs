@@ -60,7 +60,7 @@ pub fn decide_deletion(facts: &DeletionFacts, now: Timestamp) -> DeletionStep {
     }
     if facts.being_made {
         return wait(
-            Reason::BackupRunning,
+            Reason::WaitingForBackup,
             "it is deleted once the Job that makes the backup has ended".to_owned(),
             WATCH_JOB,
         );

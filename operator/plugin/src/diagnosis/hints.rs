@@ -4,10 +4,7 @@ use jiff::Zoned;
 use pgherd_crds::{
     Reason,
     v1alpha1::{
-        conditions::{
-            BACKUP_HEALTHY, COMMITS_SPAN_ZONES, POOLER_SECURE, PRIMARY_PLACED, RESOURCES_REQUESTED, SCHEDULES_HEALTHY,
-            STANDBY,
-        },
+        conditions::{BACKUP_HEALTHY, POOLER_SECURE, PRIMARY_PLACED, RESOURCES_REQUESTED, SCHEDULES_HEALTHY, STANDBY},
         postgres_cluster::{MemberIncident, MemberStatus},
         shared::Condition,
     },
@@ -28,7 +25,8 @@ pub(super) fn find_hints(cluster: &Cluster, now: &Zoned) -> Vec<Trouble> {
     let conditions = [
         cluster.condition(POOLER_SECURE, "False"),
         cluster.condition(PRIMARY_PLACED, "False"),
-        cluster.condition(COMMITS_SPAN_ZONES, "False"),
+        // An operator of 0.12.0 has this word in another condition.
+        cluster.status.conditions.iter().find(|found| found.reason == Reason::OneZoneConfirms),
         cluster.condition(STANDBY, "True").filter(|standby| standby.reason == Reason::OnArchive),
         find_missing_store(cluster),
         cluster.condition(RESOURCES_REQUESTED, "False"),

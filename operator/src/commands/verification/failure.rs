@@ -74,28 +74,25 @@ pub fn describe_failure(error: &VerifyError) -> VerifyFailure {
         },
         // The image, the node and the scratch space can all keep a good backup from starting.
         VerifyError::Start(words) if names_data(words) => (Reason::DoesNotStart.to_string(), Blame::Data),
-        VerifyError::Start(_) | VerifyError::Refused(_) => (Reason::ServerNotStarted.to_string(), Blame::Circumstances),
-        VerifyError::Files(words) if names_machine(words) => {
-            (Reason::VerificationFailed.to_string(), Blame::Circumstances)
-        }
+        VerifyError::Files(words) if names_machine(words) => (Reason::AttemptFailed.to_string(), Blame::Circumstances),
         VerifyError::Files(_) => (Reason::VerifyBackupFailed.to_string(), Blame::Content),
         VerifyError::Short { .. } => (Reason::WalDamaged.to_string(), Blame::Content),
         VerifyError::Amcheck(_) => (Reason::AmcheckFailed.to_string(), Blame::Content),
         VerifyError::NoDatabase(_) => (Reason::NoDatabase.to_string(), Blame::Content),
         VerifyError::Statement { .. } => (Reason::StatementFailed.to_string(), Blame::Content),
-        VerifyError::Sql(SqlError::Timeout) | VerifyError::Stalled => {
-            (Reason::ServerSlow.to_string(), Blame::Circumstances)
-        }
+        VerifyError::Sql(SqlError::Timeout)
+        | VerifyError::Stalled
+        | VerifyError::Start(_)
+        | VerifyError::Refused(_)
+        | VerifyError::Version { .. }
+        | VerifyError::Program(_)
+        | VerifyError::File { .. } => (Reason::AttemptFailed.to_string(), Blame::Circumstances),
         VerifyError::Sql(_) => (Reason::ServerFailed.to_string(), Blame::Content),
-        VerifyError::Version { .. } => (Reason::WrongVersion.to_string(), Blame::Circumstances),
         VerifyError::Dump(DumpError::Store(error)) => judge_store(error),
         VerifyError::Dump(_) | VerifyError::DumpProgram { .. } => {
             (Reason::DumpFailed.to_string(), Blame::Circumstances)
         }
         VerifyError::Cancelled => (Reason::Cancelled.to_string(), Blame::Circumstances),
-        VerifyError::Program(_) | VerifyError::File { .. } => {
-            (Reason::VerificationFailed.to_string(), Blame::Circumstances)
-        }
     };
     VerifyFailure {
         reason,
@@ -120,9 +117,8 @@ fn judge_restore(error: &RestoreError) -> (String, Blame) {
         RestoreError::BeingDeleted(_) | RestoreError::Deleted(_) => {
             (Reason::BackupGone.to_string(), Blame::Circumstances)
         }
-        RestoreError::NoSpace { .. } => (Reason::NoSpace.to_string(), Blame::Circumstances),
         RestoreError::Cancelled => (Reason::Cancelled.to_string(), Blame::Circumstances),
-        _ => (Reason::RestoreFailed.to_string(), Blame::Circumstances),
+        _ => (Reason::AttemptFailed.to_string(), Blame::Circumstances),
     }
 }
 
@@ -172,7 +168,7 @@ mod tests {
         ] {
             let failure = judge(words);
             assert!(!failure.blames_backup && !failure.unusable, "{words}");
-            assert_eq!(failure.reason, "ServerNotStarted");
+            assert_eq!(failure.reason, "AttemptFailed");
         }
         for words in [
             "PANIC:  could not locate a valid checkpoint record at 0/3000028 (signal: 6 (SIGABRT))",

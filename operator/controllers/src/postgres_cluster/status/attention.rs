@@ -8,9 +8,9 @@ use pgherd_crds::{
             CHANGES_PROCEED, CLEANUP_PROCEEDS, CLIENTS_ADMITTED, CLIENTS_CHOSEN, COLLATIONS_CURRENT,
             COMMITS_REPLICATED, CREDENTIALS_CURRENT, DATA_INTACT, HISTORY_COMPLETE, INSTANCES_CURRENT,
             MEMORY_SUFFICIENT, MIRROR_CURRENT, MONITORED, OUTSIDE_REPLICA_CURRENT, POOLER_AVAILABLE, PRIMARY_AVAILABLE,
-            READY, READY_TO_TAKE_OVER, RELAY_AVAILABLE, RESPONSIVE, RESTORED_ON_CREATE, ROLES_CURRENT,
-            SCHEDULES_HEALTHY, SCRIPTS_CURRENT, SLOTS_SURVIVE, SOLE_WRITER, SPEC_FOLLOWED, STALLED, STANDBY, SUSPENDED,
-            VOLUMES_HAVE_ROOM, VOLUMES_STAY, VOTERS_GENUINE,
+            READY, READY_TO_TAKE_OVER, RESPONSIVE, RESTORED_ON_CREATE, ROLES_CURRENT, SCHEDULES_HEALTHY,
+            SCRIPTS_CURRENT, SLOTS_SURVIVE, SOLE_WRITER, SPEC_FOLLOWED, STALLED, STANDBY, SUSPENDED, VOLUMES_HAVE_ROOM,
+            VOLUMES_STAY, VOTERS_GENUINE,
         },
         shared::Condition,
     },
@@ -19,7 +19,7 @@ use pgherd_crds::{
 use crate::condition::Status;
 
 /// Conditions that have no part in `Ready`.
-const BESIDE_READY: [&str; 34] = [
+const BESIDE_READY: [&str; 32] = [
     SOLE_WRITER,
     HISTORY_COMPLETE,
     VOTERS_GENUINE,
@@ -30,7 +30,6 @@ const BESIDE_READY: [&str; 34] = [
     RESPONSIVE,
     VOLUMES_STAY,
     DATA_INTACT,
-    COMMITS_REPLICATED,
     SCHEDULES_HEALTHY,
     VOLUMES_HAVE_ROOM,
     ARCHIVING,
@@ -48,7 +47,6 @@ const BESIDE_READY: [&str; 34] = [
     ACCESSIBLE,
     ROLES_CURRENT,
     POOLER_AVAILABLE,
-    RELAY_AVAILABLE,
     CERTIFICATES_CURRENT,
     SPEC_FOLLOWED,
     MONITORED,
@@ -67,6 +65,7 @@ pub(super) fn build_attention(conditions: &[Condition]) -> Option<String> {
                 .iter()
                 .any(|it| is.reason == *it)
         }
+        (COMMITS_REPLICATED, Status::False) => is.reason == Reason::WritesAlone,
         (SCRIPTS_CURRENT, Status::False) => is.reason == Reason::CopyNotMasked,
         (type_, Status::False) => BESIDE_READY.contains(&type_),
         _ => [Reason::EarlierDatabase, Reason::OldValuesRemain, Reason::EncryptionNeedsRestart]

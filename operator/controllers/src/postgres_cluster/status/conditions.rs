@@ -107,7 +107,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let blocked = failover_blocked(input);
     let roles = roles_current(input);
     let scripts = scripts_current(input);
-    let (pooler, relay) = (pooler_available(input), relay::relay_available(input));
+    let pooler = pooler_available(input);
     let cause = stalled.clone().or_else(|| empty_start::find_refusal(input));
     let parts = Parts { stalled: cause.as_ref(), blocked: &blocked, primary: &primary, replicas: &replicas };
     let is_standby = input.standby_phase().is_some();
@@ -123,7 +123,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
             .or_else(|| find_unrun(input, scripts.as_ref()))
             .or_else(|| find_closed(input))
             .or_else(|| find_awaited(input, pooler.as_ref()))
-            .or_else(|| relay::find_awaited_relay(input, relay.as_ref()))
+            .or_else(|| relay::find_awaited_relay(input))
             .or_else(|| find_unrouted(input)),
     };
     let build_ready = if is_following { standby::build_ready } else { build_ready };
@@ -131,11 +131,11 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     let reconciling = match (unready, &stalled) {
         (Some(why), None) => why.into_draft(RECONCILING, Status::True),
         (Some(_), Some(_)) => Draft::new(RECONCILING, Status::False, Reason::Stalled, ""),
-        (None, _) => Draft::new(RECONCILING, Status::False, Reason::Settled, ""),
+        (None, _) => Draft::new(RECONCILING, Status::False, Reason::AsExpected, ""),
     };
     let stalled = match stalled {
         Some(why) => why.into_draft(STALLED, Status::True),
-        None => Draft::new(STALLED, Status::False, Reason::NotStalled, ""),
+        None => Draft::new(STALLED, Status::False, Reason::AsExpected, ""),
     };
     let suspended = if input.cluster.suspended {
         Draft::new(
@@ -145,7 +145,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
             "spec.suspend is set: nothing is changed and no failover is decided",
         )
     } else {
-        Draft::new(SUSPENDED, Status::False, Reason::NotSuspended, "")
+        Draft::new(SUSPENDED, Status::False, Reason::AsExpected, "")
     };
     let backups = backup_healthy(input);
     let current = instances_current(input);
@@ -161,7 +161,7 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(is_following.then(|| standby::standby(input)));
     all.extend(standby::ready_to_take_over(input).filter(|_| is_following));
     all.extend(list_warnings(input, members));
-    all.extend(pooler.into_iter().chain(relay));
+    all.extend(pooler);
     let locks = waits::locks_granted(input);
     let pools = pools_have_room(input, locks.is_some());
     all.extend([waits::statements_fast(input), locks, waits::cpu_sufficient(input), pools].into_iter().flatten());
@@ -175,7 +175,6 @@ pub(super) fn build_conditions(input: &StatusInput<'_>, members: &[MemberStatus]
     all.extend(credentials_current(input));
     all.extend(resources_requested(input));
     all.extend(super::place::primary_placed(input));
-    all.extend(super::place::commits_span_zones(input));
     all
 }
 
@@ -185,7 +184,7 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         demoted_restart::sole_writer(input).or_else(|| former_server::former_server_writes(input)),
         lost_commits::history_complete(input).or_else(|| standby::kept_commits(input)),
         data_intact(input, members),
-        writes_alone::commits_replicated(input),
+        writes_alone::commits_replicated(input).or_else(|| super::place::find_single_zone(input)),
         changes_proceed(input),
         current::agents_supported(input),
         responsive(input),
@@ -200,7 +199,7 @@ fn list_warnings(input: &StatusInput<'_>, members: &[MemberStatus]) -> impl Iter
         kept_backups::backups_kept(input),
         collations_current(input),
         recovery_skipped(input),
-        accessible(input),
+        accessible(input).or_else(|| relay::find_missing_relay(input)),
         network::clients_chosen(input),
         certificates_current(input),
         spec_followed::spec_followed(input),

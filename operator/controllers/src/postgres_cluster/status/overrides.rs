@@ -43,7 +43,7 @@ pub fn build_waiting_status(
     let pressing = [
         new(READY, Status::False),
         new(RECONCILING, Status::True),
-        Draft::new(STALLED, Status::False, Reason::NotStalled, ""),
+        Draft::new(STALLED, Status::False, Reason::AsExpected, ""),
     ];
     replace_conditions(cluster, None, &pressing, now)
 }

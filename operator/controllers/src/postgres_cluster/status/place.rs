@@ -1,4 +1,4 @@
-//! Where the primary runs: `status.preference`, and the conditions `PrimaryPlaced` and `CommitsSpanZones`. Both are hints, and have no part
+//! Where the primary runs: `status.preference`, the condition `PrimaryPlaced`, and the word `OneZoneConfirms`. Both are hints, and have no part
 //! in `Ready` or in `attention`.
 
 use jiff::SignedDuration;
@@ -9,7 +9,7 @@ use pgherd_core::cluster::{
 use pgherd_crds::{
     Reason,
     v1alpha1::{
-        conditions::{COMMITS_SPAN_ZONES, PRIMARY_PLACED},
+        conditions::{COMMITS_REPLICATED, PRIMARY_PLACED},
         postgres_cluster::{PreferenceStatus, SynchronousMode},
     },
 };
@@ -98,8 +98,8 @@ fn describe_wait(input: &StatusInput<'_>, target: &Candidate, blocker: &ReturnBl
     }
 }
 
-/// Only there while it is False.
-pub(super) fn commits_span_zones(input: &StatusInput<'_>) -> Option<Draft> {
+/// A part of the condition `CommitsReplicated`.
+pub(super) fn find_single_zone(input: &StatusInput<'_>) -> Option<Draft> {
     let StatusInput { cluster, observed, .. } = *input;
     // Mode `Preferred` leaves such replicas out of the voters by itself.
     if cluster.synchronous_mode != SynchronousMode::Required || cluster.instances == 0 || observed.places.is_denied {
@@ -109,7 +109,10 @@ pub(super) fn commits_span_zones(input: &StatusInput<'_>) -> Option<Draft> {
     let holder = observed.holder_pod().and_then(|pod| Some((pod, observed.places.of(pod)?)));
     let Some((holder, place)) = holder.filter(|_| placed.len() >= cluster.instances as usize) else {
         // A pod that is being replaced must not make the hint come and go.
-        return input.published(COMMITS_SPAN_ZONES).map(Draft::kept);
+        return input
+            .published(COMMITS_REPLICATED)
+            .filter(|known| known.reason == Reason::OneZoneConfirms)
+            .map(Draft::kept);
     };
     let replicas = placed.iter().filter(|(pod, _)| pod.name != holder.name);
     let zones = Vec::from_iter(replicas.filter_map(|(_, place)| place.zone.as_deref()));
@@ -120,5 +123,5 @@ pub(super) fn commits_span_zones(input: &StatusInput<'_>) -> Option<Draft> {
          and spec.synchronous.replicas is {}",
         cluster.acks
     );
-    Some(Draft::new(COMMITS_SPAN_ZONES, Status::False, Reason::OneZoneConfirms, message))
+    Some(Draft::new(COMMITS_REPLICATED, Status::False, Reason::OneZoneConfirms, message))
 }

@@ -158,7 +158,7 @@ fn a_settled_cluster_is_ready_and_its_status_stays_the_same() {
         let mut setup = StatusSetup::new(spec, settled(at(1), "1", acks));
         let status = setup.next();
         assert_eq!(value(&status, "Ready"), ("True", "Ready"));
-        assert_eq!(value(&status, "Reconciling"), ("False", "Settled"));
+        assert_eq!(value(&status, "Reconciling"), ("False", "AsExpected"));
         assert_eq!((status.ready_instances.as_deref(), status.primary.as_deref()), (Some("3/3"), Some("shop-0")));
         assert_eq!((status.version.as_deref(), status.timeline), (Some("17.11"), Some(1)));
         assert_eq!(status.endpoint.as_deref(), Some("shop-rw.web.svc:5432"));
@@ -415,7 +415,7 @@ fn a_failover_that_cannot_begin_stays_blocked_for_an_operator_that_has_only_just
     setup.executed.blocked = None;
     assert_eq!(condition(&setup.status(), "FailoverBlocked").message, "waiting for shop-1");
     setup.observed.pods[1] = pod(1, None, Some(replica(1)));
-    assert_eq!(value(&setup.status(), "FailoverBlocked"), ("False", "NotBlocked"));
+    assert_eq!(value(&setup.status(), "FailoverBlocked"), ("False", "AsExpected"));
 }
 
 #[test]

@@ -10,7 +10,7 @@ pub(super) fn failover_blocked(input: &StatusInput<'_>) -> Draft {
     let blocked = |reason: Reason, why: &str| Draft::new(FAILOVER_BLOCKED, Status::True, reason, why);
     // Without data there is no failover that anybody could unblock.
     if input.cluster.instances == 0 || lacks_usable_data(input) {
-        return Draft::new(FAILOVER_BLOCKED, Status::False, Reason::NotBlocked, "");
+        return Draft::new(FAILOVER_BLOCKED, Status::False, Reason::AsExpected, "");
     }
     let found = input.executed.and_then(|executed| executed.blocked.as_ref());
     let known = input.published(FAILOVER_BLOCKED);
@@ -24,7 +24,7 @@ pub(super) fn failover_blocked(input: &StatusInput<'_>) -> Draft {
         (None, Some(why), _) => blocked(Reason::ChosenInVain, &why),
         // An operator that has only just begun does not know yet for how long the primary has been gone.
         (None, None, Some(known)) if stays(&known.reason) => Draft::kept(known),
-        _ => Draft::new(FAILOVER_BLOCKED, Status::False, Reason::NotBlocked, ""),
+        _ => Draft::new(FAILOVER_BLOCKED, Status::False, Reason::AsExpected, ""),
     }
 }
 

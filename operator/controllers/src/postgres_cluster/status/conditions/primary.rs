@@ -35,7 +35,7 @@ pub(super) fn primary_available(input: &StatusInput<'_>) -> Draft {
         return unavailable(Reason::Waking, input.note().unwrap_or_default());
     }
     let Some(register) = input.observed.register() else {
-        return unavailable(Reason::NoRegister, "there is no register yet".to_owned());
+        return unavailable(Reason::NoPrimaryYet, "there is no register yet".to_owned());
     };
     let Some(holder) = &register.holder else {
         return unavailable(

@@ -14,7 +14,7 @@ pub(super) fn commits_replicated(input: &StatusInput<'_>) -> Option<Draft> {
     let (register, primary) = (input.own_register()?, input.holder_status().filter(|it| it.is_primary)?);
     let is_alone = cluster.may_write_alone() && cluster.acks > 0 && register.quorum_to_apply().acks == 0;
     let had_replicas = cluster.status.synchronous.as_ref().is_some_and(|it| it.effective > 0)
-        || input.published(COMMITS_REPLICATED).is_some()
+        || input.published(COMMITS_REPLICATED).is_some_and(|known| known.reason == Reason::WritesAlone)
         || (input.was_true(READY) && !primary.health.late_replicas.is_empty());
     let message = format!(
         "no replica confirms commits, so new commits are only on the disk of {}, and a failover would wait for it",

@@ -63,8 +63,10 @@ fn a_synchronous_cluster_gets_a_hint_if_the_zone_of_its_primary_can_confirm_comm
         (MINIMAL, ["a", "a", "b"], false),
     ] {
         let mut setup = in_zones(spec, zones);
-        assert_eq!(setup.next().condition("CommitsSpanZones").is_some(), expected, "{spec} {zones:?}");
+        let status = setup.next();
+        assert_eq!(status.condition("CommitsReplicated").is_some(), expected, "{spec} {zones:?}");
+        assert!(!status.calls_attention_to("OneZoneConfirms"), "it is only a hint");
         setup.observed.pods.remove(1);
-        assert_eq!(setup.next().condition("CommitsSpanZones").is_some(), expected, "while a pod is replaced");
+        assert_eq!(setup.next().condition("CommitsReplicated").is_some(), expected, "while a pod is replaced");
     }
 }

@@ -156,3 +156,15 @@ fn alt_names_beside_a_given_certificate_are_reported_as_ignored() {
         assert_eq!(status.condition("SpecFollowed").map(|it| it.reason.as_str()), attention);
     }
 }
+
+#[test]
+fn a_node_without_its_relay_is_named_but_only_a_relay_without_any_pod_delays_ready() {
+    for (ready, missing, expected) in
+        [(0, 3, ("False", Some("RelayNotReady"))), (2, 1, ("True", Some("RelayNotReady"))), (3, 0, ("True", None))]
+    {
+        let mut setup = StatusSetup::new("{instances: 3, storage: {size: 10Gi}, relay: {}}", settled(at(1), "1", 1));
+        setup.observed.relay = crate::kubernetes::relay::RelayCoverage { ready, missing };
+        let status = setup.next();
+        assert_eq!((value(&status, "Ready").0, status.attention.as_deref()), expected);
+    }
+}
