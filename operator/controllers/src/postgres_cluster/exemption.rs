@@ -59,6 +59,12 @@ pub enum Ingress {
 }
 
 impl Exemption {
+    /// A new cluster may still turn out to have an earlier database. Until that is known, the status reports nothing that depends on it.
+    #[must_use]
+    pub fn is_decided(&self) -> bool {
+        self.stage != ExemptionStage::New
+    }
+
     /// None if the object has no record that can be read.
     #[must_use]
     pub fn read(metadata: &ObjectMeta) -> Option<Self> {

@@ -7,7 +7,7 @@ use crate::{
     condition::Status,
     postgres_cluster::{
         build::network_policy::others::{ClientPort, OthersAdmit, find_admitted},
-        exemption::{Ingress, decide_exemption},
+        exemption::{Exemption, Ingress, decide_exemption},
         validate::Admitted,
     },
 };
@@ -16,7 +16,7 @@ use crate::{
 pub(super) fn clients_chosen(input: &StatusInput<'_>) -> Option<Draft> {
     let (cluster, facts) = (input.cluster, &input.observed.exemption);
     let settings = cluster.network_policy.as_ref().filter(|_| cluster.instances > 0)?;
-    let ingress = decide_exemption(cluster, facts).ingress;
+    let ingress = Some(decide_exemption(cluster, facts)).filter(Exemption::is_decided)?.ingress;
     let postgres = (ClientPort::Postgres, &settings.clients, "PostgreSQL", "spec.networkPolicy.clients");
     let metrics = (ClientPort::Metrics, &settings.metrics_clients, "the metrics", "spec.networkPolicy.metricsClients");
     let is_amiss = |port| match find_admitted(cluster, &facts.neighbours, port) {

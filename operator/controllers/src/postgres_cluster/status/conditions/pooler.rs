@@ -18,7 +18,7 @@ use crate::{
     condition::Status,
     postgres_cluster::{
         build::pooler::pooler_name,
-        exemption::{ModeVerdict, POOLER_FLAW, decide_mode},
+        exemption::{ModeVerdict, POOLER_FLAW, decide_exemption, decide_mode},
         validate::ValidatedPooler,
     },
 };
@@ -111,6 +111,7 @@ pub(super) fn pooler_secure(input: &StatusInput<'_>) -> Option<Draft> {
 /// A part of the condition `SpecFollowed`.
 pub(super) fn find_refused_mode(input: &StatusInput<'_>) -> Option<Draft> {
     let cluster = input.cluster;
+    decide_exemption(cluster, &input.observed.exemption).is_decided().then_some(())?;
     let describe = |pooler: &ValidatedPooler| {
         let serves = input.observed.poolers.get(&pooler.target).is_some_and(|seen| seen.serves);
         let cause = match decide_mode(cluster, pooler, input.observed) {

@@ -1,7 +1,10 @@
 //! What the status says about a restricted namespace, and about a refused pool mode.
 
 use super::*;
-use crate::postgres_cluster::exemption::{Exemption, ExemptionStage, Ingress};
+use crate::postgres_cluster::{
+    exemption::{Exemption, ExemptionStage, Ingress},
+    test_support::restoring_itself,
+};
 
 fn serving(fields: &str, ingress: Ingress) -> StatusSetup {
     let mut setup =
@@ -63,4 +66,23 @@ fn a_refused_pool_mode_needs_the_user_and_names_the_remedies() {
         let accept = "kubectl annotate pgc shop -n web --overwrite pgherd.dev/accept-pooler-flaw=CVE-2026-145683";
         assert!([cause, "spec.pooler.image", accept].iter().all(|words| message.contains(words)), "{message}");
     }
+}
+
+#[test]
+fn a_cluster_that_restores_itself_is_not_judged_before_it_has_its_database() {
+    let spec = restoring_itself(3, "pooler: {mode: Transaction}, monitoring: {}, roles: [{name: web}]");
+    let mut setup = StatusSetup::new(&spec, settled(at(1), "1", 1));
+    setup.register().system_id = None;
+    for (ordinal, pod) in (0..).zip(&mut setup.observed.pods) {
+        let phase = if ordinal == 0 { Phase::Restoring } else { Phase::Waiting };
+        pod.answer = Some(Box::new(pgherd_core::agent_api::InstanceStatus { phase, ..empty_agent(ordinal) }));
+    }
+    let policy = serde_json::json!({"podSelector": {}, "policyTypes": ["Ingress"]});
+    setup.observed.exemption.neighbours.policies.push(serde_json::from_value(policy).unwrap());
+    *setup.pooler() =
+        ObservedPooler { serves: true, versions: ["1.26.1".to_owned()].into(), ..ObservedPooler::default() };
+    setup.next();
+    let status = setup.next();
+    assert_eq!(status.attention, None);
+    assert_eq!(status.list_needs(at(86_400_000).wall), [""; 0]);
 }
