@@ -9,6 +9,7 @@ use pgherd_e2e::{
 };
 use serde_json::json;
 
+use super::plugin::call::Plugin;
 use crate::{
     checks::{archive_segment, claim, wait_answer, wait_first_backup},
     in_namespace, manifests,
@@ -41,6 +42,14 @@ async fn a_lost_cluster_stays_closed_until_it_is_restored_or_asked_to_start_empt
         cluster.wait_ready(1).await?;
         wait_answer(&cluster, HAS_ORDERS, "f").await?;
         cluster.wait_reason("BackupHealthy", "Restorable").await?;
+
+        create_again(namespace, &manifest).await?;
+        wait_closed(&cluster).await?;
+        let edit = Plugin::with_role(namespace, "edit").await?;
+        edit.expect("accept shop --confirm shop", 2, "Name what you accept").await?;
+        edit.expect("accept shop BackupsFound --confirm shop", 0, "has the annotation pgherd.dev/start-empty").await?;
+        cluster.wait_ready(1).await?;
+        edit.expect("accept shop", 5, "waits for no consent").await?;
 
         // The request has stayed in Git.
         let uid = cluster.object().await?.metadata.uid.unwrap_or_default();

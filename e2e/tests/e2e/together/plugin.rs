@@ -40,7 +40,9 @@ async fn every_verb_of_the_plugin_does_its_job() -> Result<()> {
         moves_and_rebuilds(&cluster, &edit).await?;
         restarts(&cluster, &edit).await?;
         view.expect("history c", 0, "switchover  c-").await?;
+        view.expect("history c", 0, "of the spec: Completed").await?;
         restores(&cluster, &edit).await?;
+        view.expect("history c -o json", 0, r#""kind": "Restore""#).await?;
         names_the_earlier_store(&cluster, &edit).await?;
 
         cluster.patch(json!({"spec": {"suspend": true}})).await?;
