@@ -114,7 +114,7 @@ async fn upgrade(client: &Client, earlier: &Path) -> Result<()> {
     store::forget(&format!("{NAMESPACE}/")).await
 }
 
-/// The instances still have the earlier program, which may lack today's loader.
+/// The instances still have the earlier program, which may lack today's runner.
 async fn restore_database(cluster: &Cluster) -> Result<()> {
     let primary = cluster.primary().await?;
     psql(NAMESPACE, &primary, "postgres", "CREATE DATABASE spare").await?;

@@ -103,7 +103,10 @@ pub enum Command {
         #[arg(long)]
         schemas: bool,
     },
-    /// Loads a database from a temporary copy, for `kubectl pgherd restore --database` and `undo`.
+    /// Carries out an undo, a take or a database restore for `kubectl pgherd`.
+    #[command(hide = true)]
+    Run,
+    /// Loads a whole database from a temporary copy, for `run`.
     #[command(hide = true)]
     LoadDatabase { name: Option<String> },
     /// Has a program of the instance's own version run there, for pg_upgrade beside it.
@@ -184,7 +187,10 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::PoolerVersion => Ok(pgherd_agent::features::pooler::version::run()),
         Command::Relay { primary, pooler } => Ok(pgherd_agent::features::relay::run(&primary, &pooler)),
         Command::CompareMigration { schemas } => Ok(pgherd_agent::features::migration::compare::run(schemas)?),
-        Command::LoadDatabase { name } => pgherd_agent::features::database_load::run(&Layout::pod(), name.as_deref()),
+        Command::Run => pgherd_agent::features::runner::run(&Layout::pod()),
+        Command::LoadDatabase { name } => {
+            pgherd_agent::features::runner::load_database(&Layout::pod(), name.as_deref())
+        }
         Command::UpgradeHelper => Ok(pgherd_agent::features::upgrade::helper::serve()?),
         Command::FormerProgram { folder, program, arguments } => {
             Ok(pgherd_agent::features::upgrade::old_programs::call(&folder, &program, arguments)?)

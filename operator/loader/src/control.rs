@@ -1,4 +1,4 @@
-//! Answers the plugin's requests. Each load is a process of its own, so it goes on when the plugin's connection ends.
+//! Starts, lists and ends loads. Each is a process of its own, so it goes on when the plugin's connection ends.
 //!
 //! A load has a folder with its `order`, and with the `report` that it keeps up to date. It holds the file `lock` as long as it lives,
 //! and ends when the file `end` appears.
@@ -16,7 +16,8 @@ use tempfile::NamedTempFile;
 use crate::{
     LoadError,
     database::{self, Site},
-    protocol::{NAME_PREFIX, Report, Request, StartRequest, State},
+    protocol::{NAME_PREFIX, Report, StartRequest, State},
+    runner::Launch,
 };
 
 const POLL: Duration = Duration::from_millis(20);
@@ -25,74 +26,66 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// A load that was told to end has dropped its database within this time.
 const END_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// `launch` starts a process that calls [`database::run`] with the name that it gets.
+/// The reports of all loads.
 ///
 /// # Errors
-/// A file can't be used, or a load does not start or end in time.
-pub async fn answer(
-    site: &Site,
-    request: Request,
-    launch: impl Fn(&str) -> io::Result<()>,
-) -> Result<Vec<Report>, LoadError> {
-    fs::create_dir_all(&site.folder)?;
-    match request {
-        Request::List => list(site),
-        Request::Start(request) => Ok(vec![start(site, &request, launch).await?]),
-        Request::Watch { name, wait_ms } => {
-            let folder = Folder::new(site, &name)?;
-            let has_stopped = || Ok(!folder.observe()?.is_some_and(|report| report.state.is_busy()));
-            await_condition(Duration::from_millis(wait_ms), has_stopped).await?;
-            Ok(folder.observe()?.into_iter().collect())
-        }
-        Request::End { database } => end(site, database.as_deref()).await,
-    }
+/// A file can't be used.
+pub fn list(site: &Site) -> Result<Vec<Report>, LoadError> {
+    list_folders(site)?.iter().filter_map(|folder| folder.observe().transpose()).collect()
 }
 
-fn list(site: &Site) -> Result<Vec<Report>, LoadError> {
-    let mut reports = Vec::new();
-    for entry in fs::read_dir(&site.folder)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            reports.extend(Folder(entry.path()).observe()?);
-        }
-    }
-    Ok(reports)
+fn list_folders(site: &Site) -> io::Result<Vec<Folder>> {
+    let entries = unless_gone(fs::read_dir(&site.folder))?.into_iter().flatten().collect::<io::Result<Vec<_>>>()?;
+    let is_load = |entry: &&fs::DirEntry| entry.file_name().to_string_lossy().starts_with(NAME_PREFIX);
+    Ok(entries.iter().filter(is_load).map(|entry| Folder(entry.path())).collect())
 }
 
-async fn start(
-    site: &Site,
-    request: &StartRequest,
-    launch: impl Fn(&str) -> io::Result<()>,
-) -> Result<Report, LoadError> {
+/// Begins a load, unless one of the same database is alive. Reports the load that is alive then.
+pub(crate) async fn start(site: &Site, request: &StartRequest, launch: Launch<'_>) -> Result<Report, LoadError> {
     // Two commands must not both find that no load is alive.
-    let turn = File::create(site.folder.join("turn"))?;
-    turn.lock()?;
+    let _turn = take_turn(site)?;
     for earlier in list(site)?.into_iter().filter(|earlier| earlier.wanted.database == request.wanted.database) {
         if earlier.state.is_alive() {
             return Ok(earlier);
         }
-        Folder::new(site, &earlier.name)?.remove()?;
+        Folder::new(&site.folder, &earlier.name)?.remove()?;
     }
-    let folder = Folder::new(site, &request.name)?;
+    let folder = Folder::new(&site.folder, &request.name)?;
     fs::create_dir(&folder.0)?;
     folder.write_json("order", request)?;
     launch(&request.name)?;
     await_condition(START_TIMEOUT, || Ok(folder.observe()?.is_some())).await?;
-    folder.observe()?.ok_or_else(|| io::Error::other("its process has not started").into())
+    folder.observe()?.ok_or_else(|| io::Error::other("the process of the load has not started").into())
 }
 
-async fn end(site: &Site, database: Option<&str>) -> Result<Vec<Report>, LoadError> {
-    let mut reports = list(site)?;
-    reports.retain(|report| database.is_none_or(|name| name == report.wanted.database));
-    for report in &reports {
-        let folder = Folder::new(site, &report.name)?;
-        folder.write("end", b"")?;
+/// Ends the load with this name, or all loads, and drops what they have loaded. A database that was swapped in stays.
+pub(crate) async fn end(site: &Site, name: Option<&str>) -> Result<(), LoadError> {
+    let folders = match name {
+        Some(name) => vec![Folder::new(&site.folder, name)?],
+        None => list_folders(site)?,
+    };
+    for folder in folders {
+        take_turn(site).and_then(|_turn| unless_gone(File::create(folder.0.join("end"))))?;
         if !await_condition(END_TIMEOUT, || Ok(!folder.is_locked()?)).await? {
-            return Err(io::Error::other(format!("the load {} has not ended yet", report.name)).into());
+            return Err(io::Error::other("the load has not ended yet").into());
         }
-        folder.remove()?;
+        take_turn(site).and_then(|_turn| folder.remove())?;
     }
-    database::drop_orphans(site).await.map(|_| reports)
+    database::drop_orphans(site).await.map(drop)
+}
+
+/// Only one command at a time makes or removes folders. Its turn ends when the file is closed.
+fn take_turn(site: &Site) -> io::Result<File> {
+    let file = File::create(site.folder.join("turn"))?;
+    file.lock().map(|()| file)
+}
+
+/// None if the file does not exist. Another command can remove one at any time.
+pub(crate) fn unless_gone<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+    match outcome {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        outcome => outcome.map(Some),
+    }
 }
 
 /// False if the time is over.
@@ -112,10 +105,10 @@ pub(crate) struct Folder(PathBuf);
 
 impl Folder {
     /// The name also becomes part of SQL, so it must have the usual form.
-    pub(crate) fn new(site: &Site, name: &str) -> io::Result<Self> {
+    pub(crate) fn new(loads: &Path, name: &str) -> Result<Self, LoadError> {
         match name.strip_prefix(NAME_PREFIX) {
-            Some(digits) if digits.bytes().all(|digit| digit.is_ascii_digit()) => Ok(Self(site.folder.join(name))),
-            _ => Err(io::Error::other(format!("{name:?} is not the name of a load"))),
+            Some(digits) if digits.bytes().all(|digit| digit.is_ascii_digit()) => Ok(Self(loads.join(name))),
+            _ => Err(io::Error::other(format!("{name:?} is not the name of a load")).into()),
         }
     }
 
@@ -134,25 +127,18 @@ impl Folder {
     }
 
     pub(crate) fn write_json(&self, name: &str, value: &impl Serialize) -> Result<(), LoadError> {
-        Ok(self.write(name, &serde_json::to_vec(value)?).map(drop)?)
+        write_json(&self.0, name, value)
     }
 
-    /// Only this user can read the file, and nobody sees a part of it.
-    pub(crate) fn write(&self, name: &str, content: &[u8]) -> io::Result<PathBuf> {
-        let (mut file, path) = (NamedTempFile::new_in(&self.0)?, self.0.join(name));
-        file.write_all(content)?;
-        file.persist(&path)?;
-        Ok(path)
-    }
-
-    /// None until the load has taken its lock and written its first report.
-    fn observe(&self) -> Result<Option<Report>, LoadError> {
+    /// None until the load has taken its lock and written its first report, and once it is removed.
+    pub(crate) fn observe(&self) -> Result<Option<Report>, LoadError> {
         if !self.0.join("report").try_exists()? {
             return Ok(None);
         }
         // A load writes its last report before it frees the lock.
         let is_locked = self.is_locked()?;
-        let mut report: Report = self.read_json("report")?;
+        let Some(bytes) = unless_gone(fs::read(self.0.join("report")))? else { return Ok(None) };
+        let mut report: Report = serde_json::from_slice(&bytes)?;
         if report.state.is_alive() && !is_locked {
             report.state = State::Failed("the process of the load was killed".to_owned());
         }
@@ -160,18 +146,21 @@ impl Folder {
     }
 
     fn is_locked(&self) -> io::Result<bool> {
-        is_locked(&self.0.join("lock"))
+        match unless_gone(File::open(self.0.join("lock")))?.map(|file| file.try_lock_shared()) {
+            None | Some(Ok(())) => Ok(false),
+            Some(Err(TryLockError::WouldBlock)) => Ok(true),
+            Some(Err(TryLockError::Error(error))) => Err(error),
+        }
     }
 
     fn remove(&self) -> io::Result<()> {
-        fs::remove_dir_all(&self.0)
+        unless_gone(fs::remove_dir_all(&self.0)).map(drop)
     }
 }
 
-fn is_locked(path: &Path) -> io::Result<bool> {
-    match File::open(path)?.try_lock_shared() {
-        Ok(()) => Ok(false),
-        Err(TryLockError::WouldBlock) => Ok(true),
-        Err(TryLockError::Error(error)) => Err(error),
-    }
+/// Only this user can read the file, and nobody sees a part of it.
+pub(crate) fn write_json(folder: &Path, name: &str, value: &impl Serialize) -> Result<(), LoadError> {
+    let mut file = NamedTempFile::new_in(folder)?;
+    file.write_all(&serde_json::to_vec(value)?)?;
+    Ok(file.persist(folder.join(name)).map(drop).map_err(io::Error::from)?)
 }

@@ -1,12 +1,41 @@
-//! Why a load does not go on.
+//! Why a run or a load does not go on.
 
 use std::io;
 
 use pgherd_core::postgres::dump_contents::DumpError;
+use serde::{Deserialize, Serialize};
 use tokio_postgres::error::{DbError, Severity, SqlState};
 
 /// An SQLSTATE that begins so is about the server and not about one object: a lack of resources, a shutdown, and a failing disk.
 const OF_SERVER: [&str; 3] = ["53", "57", "58030"];
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// How a run ends without its result. The plugin chooses its exit code by the variant.
+#[derive(Debug, thiserror::Error, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Error {
+    #[error("{0}")]
+    Failed(String),
+    #[error("Refused: {0}")]
+    Refused(String),
+    #[error("{0}")]
+    WrongCall(String),
+    #[error("{0}")]
+    NotFound(String),
+    /// The commit was sent, but not confirmed.
+    #[error("{0}")]
+    UnknownOutcome(String),
+}
+
+impl From<LoadError> for Error {
+    fn from(error: LoadError) -> Self {
+        Self::Failed(match error {
+            LoadError::Sql { .. } => format!("A session has failed in {error}"),
+            error => format!("The runner has failed: {error}"),
+        })
+    }
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
@@ -20,9 +49,9 @@ pub enum LoadError {
     Program { server: &'static str, why: String },
     #[error(transparent)]
     Dump(#[from] DumpError),
-    #[error("an answer or a file of the load can't be read: {0}")]
+    #[error("an answer or a file can't be read: {0}")]
     Json(#[from] serde_json::Error),
-    #[error("the load can't use a file or start a program: {0}")]
+    #[error("a file can't be used, or a program can't be started: {0}")]
     File(#[from] io::Error),
     /// The text says what the primary lacks, and what helps.
     #[error("the load was stopped, because {0}")]

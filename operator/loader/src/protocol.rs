@@ -1,6 +1,8 @@
-//! What the plugin asks of `pgherd load-database` in the primary's pod, and what it is told. Both are JSON. Pure.
+//! What the load of a whole database is asked to do, and what it reports. Both are JSON. Pure.
 
 use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Result};
 
 /// A database has a name that begins with this while it is loaded. Sixteen digits follow.
 pub const NAME_PREFIX: &str = "pgherd_undo_load_";
@@ -11,18 +13,24 @@ pub const READERS_PREFIX: &str = "pgherd_readers_";
 pub const IS_BEING_READ: &str = "SELECT EXISTS (SELECT FROM pg_stat_activity JOIN pg_auth_members ON member = usesysid \
     WHERE starts_with(pg_get_userbyid(roleid), 'pgherd_readers_'))";
 
-/// The answer to each request is a list of [`Report`]s.
-#[derive(Clone, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub enum Request {
-    /// Reports all loads.
-    List,
-    /// Begins a load, unless one of the same database is alive. Reports the load that is alive then.
-    Start(Box<StartRequest>),
-    /// Reports the load with this name when it has stopped working, or after so many milliseconds.
-    Watch { name: String, wait_ms: u64 },
-    /// Ends the loads of this database, or all loads, and drops what they have loaded. A database that was swapped in stays.
-    End { database: Option<String> },
+/// What the load of a whole database may lack.
+#[derive(Clone, Copy, Debug, Default, clap::Args, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Overrides {
+    /// Load a whole database without what can't be loaded, such as the grants of a dropped role
+    #[arg(long)]
+    pub partly: bool,
+    /// Use a loaded database in spite of the differences that the same command has named
+    #[arg(long)]
+    pub accept_differences: bool,
+}
+
+impl Overrides {
+    /// Only differences that an earlier command could name can be accepted. `found` is the load as this command has first seen it.
+    #[must_use]
+    pub fn accepts_differences_of(self, found: &Report) -> bool {
+        self.accept_differences && !found.state.is_busy()
+    }
 }
 
 /// What a command wants to get back.
@@ -33,15 +41,24 @@ pub struct WantedDatabase {
     pub database: String,
     /// The copy's moment, for people.
     pub moment: String,
-    /// Ways to name that moment. A time such as "5 minutes ago" means another moment when the command is repeated.
-    pub spellings: Vec<String>,
+    /// What a command must be given to mean just that moment, such as `--to 2027-01-04T05:07:39Z`. Words such as "5 minutes ago" mean
+    /// another moment each time. It is empty for a load of 0.12.0.
+    #[serde(default)]
+    pub target: String,
 }
 
 impl WantedDatabase {
-    /// Whether a command that wants this database repeats the `earlier` one.
-    #[must_use]
-    pub fn repeats(&self, earlier: &Self) -> bool {
-        self.database == earlier.database && self.spellings.iter().any(|it| earlier.spellings.contains(it))
+    /// Refuses a `running` load of the same database, unless that is for the same moment.
+    pub fn require_same(&self, running: &Self) -> Result<()> {
+        let Self { database, moment, target } = running;
+        let advice = match target.as_str() {
+            _ if (database, target) == (&self.database, &self.target) => return Ok(()),
+            "" => String::new(),
+            target => format!(" To go on with that load, repeat that command with {target}."),
+        };
+        Err(Error::Refused(format!(
+            "another command is loading {database} as it was at {moment}.{advice} To end it, run look --end."
+        )))
     }
 }
 
@@ -50,11 +67,10 @@ impl WantedDatabase {
 pub struct StartRequest {
     /// The name of the new database.
     pub name: String,
-    #[serde(rename = "wish")]
     pub wanted: WantedDatabase,
     /// It goes on without what can't be loaded.
     pub is_partly_enough: bool,
-    /// What the plugin has found out beforehand. The report begins with these sentences.
+    /// What the runner has found out beforehand. The report begins with these sentences.
     pub left: Vec<String>,
     pub notes: Vec<String>,
     pub copy: CopyLogin,
@@ -136,24 +152,5 @@ impl State {
     #[must_use]
     pub fn is_busy(&self) -> bool {
         matches!(self, Self::Starting | Self::Working(_))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_command_is_repeated_by_the_same_words_or_by_the_same_moment() {
-        let wanted = |database: &str, spellings: [&str; 2]| WantedDatabase {
-            database: database.to_owned(),
-            spellings: spellings.map(String::from).into(),
-            ..WantedDatabase::default()
-        };
-        let first = wanted("app", ["5 minutes ago", "10:00"]);
-        assert!(wanted("app", ["5 minutes ago", "10:07"]).repeats(&first));
-        assert!(wanted("app", ["today 10:00", "10:00"]).repeats(&first));
-        assert!(!wanted("app", ["6 minutes ago", "10:01"]).repeats(&first));
-        assert!(!wanted("wiki", ["5 minutes ago", "10:00"]).repeats(&first));
     }
 }

@@ -2,6 +2,8 @@
 
 use std::io;
 
+use pgherd_loader::error::Error as RunError;
+
 /// Nothing needs the user, or the change is done.
 pub(crate) const DONE: i32 = 0;
 /// A cluster needs the user.
@@ -51,7 +53,10 @@ pub(crate) enum Error {
     #[error("The terminal was closed.")]
     HungUp,
     #[error("The commit was not confirmed, so either all or nothing has changed. {0}")]
-    UnknownOutcome(#[source] Box<Error>),
+    UnknownOutcome(String),
+    /// The connection to a runner has ended, which says nothing about its work.
+    #[error("{0}")]
+    Disconnected(String),
     #[error("Failed to {0}: {1}")]
     Io(String, #[source] io::Error),
     #[error("Failed to build a request: {0}")]
@@ -62,6 +67,18 @@ pub(crate) enum Error {
     Pattern(#[from] regex::Error),
     #[error("Failed to draw a progress bar: {0}")]
     Bar(#[from] indicatif::style::TemplateError),
+}
+
+impl From<RunError> for Error {
+    fn from(error: RunError) -> Self {
+        match error {
+            RunError::Failed(why) => Self::Failed(why),
+            RunError::Refused(why) => Self::Refused(why),
+            RunError::WrongCall(why) => Self::WrongCall(why),
+            RunError::NotFound(why) => Self::NotFound(why),
+            RunError::UnknownOutcome(why) => Self::UnknownOutcome(why),
+        }
+    }
 }
 
 impl Error {

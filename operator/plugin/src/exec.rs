@@ -7,6 +7,7 @@ use pgherd_core::postgres::{
     quote::render_conninfo,
     session_settings::{Login, Setting},
 };
+use pgherd_loader::{error::Error as RunError, server::Query};
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 
@@ -97,14 +98,22 @@ pub(crate) trait Server {
     }
 }
 
-/// The connection string for the plugin's own SQL.
-pub(crate) fn name_own_connection(database: &str) -> String {
-    name_connection_with(database, &[])
+/// Lets the loader's checks ask a server through psql.
+pub(crate) struct Psql<'a, S>(pub &'a S);
+
+impl<S: Server> Query for Psql<'_, S> {
+    fn name(&self) -> &str {
+        self.0.name()
+    }
+
+    async fn answer(&self, database: &str, query: &str) -> std::result::Result<Value, RunError> {
+        self.0.query(database, query, &[]).await.map_err(|error| RunError::Failed(error.to_string()))
+    }
 }
 
-/// The same with more settings.
-pub(crate) fn name_connection_with(database: &str, more: &[Setting]) -> String {
-    let options = Login::Superuser { major: None }.render_options(&[SETTINGS.as_slice(), more].concat());
+/// The connection string for the plugin's own SQL.
+pub(crate) fn name_own_connection(database: &str) -> String {
+    let options = Login::Superuser { major: None }.render_options(&SETTINGS);
     render_conninfo(&[("dbname", database), ("user", "postgres"), ("client_encoding", "UTF8"), ("options", &options)])
 }
 

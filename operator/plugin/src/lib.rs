@@ -5,7 +5,7 @@
 mod api;
 mod cli;
 mod diagnosis;
-mod entry_id;
+
 mod error;
 mod exec;
 mod json;
@@ -39,6 +39,10 @@ pub async fn run() -> i32 {
             return error.exit_code();
         }
     };
+    run_call(cli).await
+}
+
+async fn run_call(cli: Cli) -> i32 {
     let mut session = None;
     let outcome = tokio::select! {
         // The handlers are installed before the work begins.

@@ -13,8 +13,9 @@ use pgherd_crds::{
 use serde_json::{Value, json};
 
 pub(crate) use self::migration::{CutoverRequest, find_answer};
+use pgherd_loader::entry_id::{EntryId, Position};
+
 use crate::{
-    entry_id::{EntryId, Position},
     error::{Error, Result},
     objects::{Cluster, Text},
 };

@@ -24,13 +24,24 @@ pub(crate) struct Session {
     pub connection: Connection,
     pub timeout: Option<Duration>,
     pub wants_json: bool,
+    /// The id of the run that works for this call in the primary's pod.
+    pub run_id: RefCell<Option<String>>,
     zone: TimeZone,
     /// The cluster that was last written to, and what.
     request: RefCell<Option<(Api, String, Request)>>,
     /// What to say if the watching ends before the change.
     goes_on: RefCell<Option<String>>,
-    /// The pod and the database of the load that Ctrl-C cancels.
-    load: RefCell<Option<(String, String)>>,
+    /// The load that Ctrl-C cancels.
+    load: RefCell<Option<NotedLoad>>,
+}
+
+/// A load of a whole database.
+#[derive(Clone)]
+pub(crate) struct NotedLoad {
+    pub pod: String,
+    /// No other load has this name, not even a later one of the same database.
+    pub name: String,
+    pub database: String,
 }
 
 impl Session {
@@ -44,14 +55,15 @@ impl Session {
             request: RefCell::default(),
             goes_on: RefCell::default(),
             load: RefCell::default(),
+            run_id: RefCell::default(),
         })
     }
 
     /// A session for reading and for running SQL in another namespace or context.
     pub(crate) async fn open_other(&self, connection: Connection) -> Result<Self> {
         let (api, zone) = (Api::connect(&connection).await?, self.zone.clone());
-        let (request, goes_on, load) = Default::default();
-        Ok(Self { api, connection, zone, request, goes_on, load, ..*self })
+        let (request, goes_on, load, run_id) = Default::default();
+        Ok(Self { api, connection, zone, request, goes_on, load, run_id, ..*self })
     }
 
     pub(crate) fn now(&self) -> Zoned {
@@ -106,13 +118,17 @@ impl Session {
         self.goes_on.replace(Some(text));
     }
 
-    /// Notes that this pod is loading a database for this call.
-    pub(crate) fn note_load(&self, pod: &str, database: &str) {
-        self.load.replace(Some((pod.to_owned(), database.to_owned())));
+    /// Notes the load that this call has begun, or to which it has attached.
+    pub(crate) fn note_load(&self, load: NotedLoad) {
+        self.load.replace(Some(load));
     }
 
-    /// The same pod and database. Afterwards, this call no longer answers for that load.
-    pub(crate) fn take_load(&self) -> Option<(String, String)> {
+    pub(crate) fn find_load(&self) -> Option<NotedLoad> {
+        self.load.borrow().clone()
+    }
+
+    /// Afterwards, this call no longer answers for that load.
+    pub(crate) fn take_load(&self) -> Option<NotedLoad> {
         self.load.take()
     }
 
@@ -153,9 +169,12 @@ impl Session {
             (_, Error::Refused(_) | Error::Failed(_) | Error::NotFound(_), _) | (_, _, None) => {}
             (_, _, Some(goes_on)) => terminal::warn(goes_on),
         }
-        if let Some((_, database)) = self.take_load().filter(|_| !matches!(error, Error::Refused(_) | Error::Failed(_)))
+        if let Some(NotedLoad { database, .. }) =
+            self.take_load().filter(|_| !matches!(error, Error::Refused(_) | Error::Failed(_)))
         {
-            terminal::warn(&format!("The load of {database} goes on. Repeat the command to attach to it again."));
+            terminal::warn(&format!(
+                "The load of {database} goes on if its pod still runs. Repeat the command to attach to it again."
+            ));
         }
     }
 }

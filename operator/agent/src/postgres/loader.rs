@@ -29,13 +29,18 @@ pub enum SiteError {
     Tls(#[from] TlsError),
 }
 
+/// The folder of the loads, and of the records of the runs.
+pub(crate) fn name_folder(layout: &Layout) -> PathBuf {
+    layout.run.join("loads")
+}
+
 pub(crate) fn observe_site(layout: &Layout) -> Result<Site, SiteError> {
     let Login::Superuser { major: Some(major) } = observe_superuser(&layout.socket_dir, layout.postgres_port) else {
         return Err(SiteError::NotRunning);
     };
     let tls = PostgresTls { ca_file: PathBuf::new(), cert_file: None, key_file: None, check: ServerCheck::Binding };
     Ok(Site {
-        folder: layout.run.join("loads"),
+        folder: name_folder(layout),
         pg_dump: Binaries::observe()?.program("pg_dump"),
         socket: layout.socket_dir.clone(),
         port: layout.postgres_port,

@@ -126,6 +126,9 @@ pub struct Health {
     /// In a temporary copy: the running cluster is reading it, so it must not expire yet.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_being_read: bool,
+    /// The undos, takes and database restores in this pod, the oldest first. Only the last few that have ended are kept.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub runs: Vec<super::RunStatus>,
     /// On a primary that stops cleanly, or has done so: how many milliseconds ago it stopped serving its clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped_ms: Option<u64>,

@@ -18,6 +18,7 @@ mod pooler;
 mod pooler_status;
 mod restore;
 mod resume;
+mod runs;
 mod scripts;
 mod slots;
 mod slowness;
@@ -64,6 +65,7 @@ pub use pooler_status::{
 };
 pub use restore::{RestoreAnswer, RestoreQuestion};
 pub use resume::{LIVENESS_PROBE_INTERVAL_MS, Presence, ResumeConfig, ResumeStatus, Standing};
+pub use runs::{RunKind, RunPhase, RunStatus};
 pub use scripts::{MAX_SCRIPT_BYTES, Script, ScriptPlan, ScriptRecord, ScriptRepeat, ScriptsReport, ScriptsRequest};
 pub use slots::SlotState;
 pub use slowness::{SlowPart, Slowness};

@@ -2,16 +2,11 @@
 
 use std::{
     cell::{Cell, RefCell},
-    path::PathBuf,
-    process::Stdio,
     sync::atomic::{AtomicU32, Ordering},
 };
 
 use futures::{StreamExt, TryStreamExt, stream};
-use pgherd_core::postgres::{
-    quote::render_conninfo,
-    session_settings::{HIDDEN, Login, PORTABLE_VALUES},
-};
+use pgherd_core::postgres::session_settings::{HIDDEN, PORTABLE_VALUES};
 use tokio::sync::watch;
 
 use super::{Site, pace::Shares, sessions::Session};
@@ -20,6 +15,7 @@ use crate::{
     control::Folder,
     protocol::{Report, StartRequest, State},
     schema::{self, Encoding, Object, Sandbox, parse_objects},
+    server::{Route, Server},
 };
 
 /// With these settings, both servers print a value in the same way. The last one lets a table be read from its first page.
@@ -37,7 +33,7 @@ pub(super) struct Load<'a> {
     pub site: &'a Site,
     pub folder: &'a Folder,
     pub request: &'a StartRequest,
-    passfile: PathBuf,
+
     report: RefCell<Report>,
     shares: Cell<Shares>,
     /// False while the load has to wait.
@@ -55,7 +51,6 @@ impl<'a> Load<'a> {
             site,
             folder,
             request,
-            passfile: folder.write("pgpass", request.copy.render_secret().as_bytes())?,
             report: RefCell::new(folder.read_json("report")?),
             shares: Cell::default(),
             is_free: watch::Sender::new(true),
@@ -164,31 +159,14 @@ impl<'a> Load<'a> {
         encoding: &Encoding,
         selection: &[String],
     ) -> Result<Vec<Object>, LoadError> {
-        let text = |path: &PathBuf| path.display().to_string();
-        let (server, mut parameters) = match side {
-            Side::Copy => {
-                let own = [("dbname", self.request.wanted.database.clone()), ("passfile", text(&self.passfile))];
-                (Session::COPY, [self.request.copy.list_parameters(), own.into()].concat())
-            }
-            Side::Loaded => {
-                let address = [("host", text(&self.site.socket)), ("port", self.site.port.to_string())];
-                let login = [("user", "postgres"), ("dbname", self.name())].map(|(key, value)| (key, value.to_owned()));
-                (Session::PRIMARY, [address, login].concat())
-            }
+        let (route, database) = match side {
+            Side::Copy => (Route::Login(&self.request.copy), self.request.wanted.database.as_str()),
+            Side::Loaded => (Route::Primary, self.name()),
         };
         let settings = [PORTABLE_VALUES.as_slice(), &READING, &[("jit", "off")]].concat();
-        parameters.push(("options", Login::Superuser { major: Some(self.site.major) }.render_options(&settings)));
-        parameters.push(("application_name", self.name().to_owned()));
-        let connection = render_conninfo(&Vec::from_iter(parameters.iter().map(|(key, value)| (*key, value.as_str()))));
-        let mut pg_dump = tokio::process::Command::new(&self.site.pg_dump);
-        pg_dump.args(["--format=custom", "--schema-only", "--no-subscriptions", "--no-password", "--encoding"]);
-        pg_dump.args([encoding.name(), "--dbname", &connection]).args(selection);
-        let output = pg_dump.stdin(Stdio::null()).kill_on_drop(true).output().await?;
-        if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stderr);
-            let said = said.lines().next().map_or_else(|| output.status.to_string(), String::from);
-            return Err(LoadError::Program { server, why: said });
-        }
-        Ok(parse_objects(&output.stdout, encoding)?)
+        let arguments =
+            Vec::from_iter(["--encoding", encoding.name()].into_iter().chain(selection.iter().map(String::as_str)));
+        let server = Server { route, ..Server::primary(self.site) };
+        Ok(parse_objects(&server.dump((database, self.name()), &settings, &arguments).await?, encoding)?)
     }
 }

@@ -1,5 +1,5 @@
 //! Loads one database of a temporary copy into the primary, under a name of its own, and proves the result. It never changes another
-//! database. The new one admits only superusers, and is dropped again unless the plugin gives it another name.
+//! database. The new one admits only superusers, and is dropped again unless a runner gives it another name.
 //!
 //! `steps` has the order of the work. `pace` watches the primary meanwhile, and makes the load wait or end before it does harm there.
 
@@ -12,7 +12,7 @@ mod proof;
 mod roles;
 mod rows;
 mod sequences;
-mod sessions;
+pub(crate) mod sessions;
 mod steps;
 mod tables;
 mod watch;
@@ -34,7 +34,7 @@ const WAITS_FOR: Duration = Duration::from_secs(24 * 3600);
 /// Where loads run.
 #[derive(Clone)]
 pub struct Site {
-    /// It gets a folder for each load.
+    /// It gets a folder for each load, and the records of the runs.
     pub folder: PathBuf,
     pub pg_dump: PathBuf,
     /// The folder of the primary's socket.
@@ -51,7 +51,7 @@ pub struct Site {
 /// # Errors
 /// Only if the load's folder can't be used. All else is in its report.
 pub async fn run(site: &Site, name: &str, measure: &dyn Fn() -> Machine) -> Result<(), LoadError> {
-    let folder = Folder::new(site, name)?;
+    let folder = Folder::new(&site.folder, name)?;
     let _lock = folder.take_lock()?;
     let request: StartRequest = folder.read_json("order")?;
     let StartRequest { wanted, left, notes, .. } = request.clone();

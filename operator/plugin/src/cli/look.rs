@@ -1,20 +1,10 @@
 //! The flags of `look`.
 
-use clap::{Args, ValueEnum};
+use clap::Args;
+use pgherd_loader::entry_id::EntrySpan;
+pub(crate) use pgherd_loader::{accident::neighbours::Inclusion, protocol::Overrides};
 
 use super::parse_cluster;
-use crate::entry_id::EntrySpan;
-
-/// What the load of a whole database may lack.
-#[derive(Clone, Copy, Debug, Default, clap::Args)]
-pub(crate) struct Overrides {
-    /// Load a whole database without what can't be loaded, such as the grants of a dropped role
-    #[arg(long)]
-    pub partly: bool,
-    /// Use a loaded database in spite of the differences that the same command has named
-    #[arg(long)]
-    pub accept_differences: bool,
-}
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct Look {
@@ -73,15 +63,6 @@ pub(crate) struct Look {
 pub(crate) enum Before {
     Entry(EntrySpan),
     LastEntry,
-}
-
-/// Which of an accident's neighbours an undo includes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Inclusion {
-    /// Those that look like a part of the accident
-    Similar,
-    /// All of them, including the application's own writes
-    All,
 }
 
 pub(super) fn parse_before(text: &str) -> Result<Before, &'static str> {

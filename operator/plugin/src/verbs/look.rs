@@ -2,15 +2,16 @@
 //!
 //! The temporary copy `NAME-look` is an ordinary restored copy that the operator deletes after two hours.
 
-mod accident;
-mod commit;
-mod evidence;
+mod announce;
+mod checks;
+mod copies;
+mod database_restore;
+mod dialog;
+mod link;
 pub(super) mod list;
-mod logical_restore;
-mod loss;
-mod neighbours;
+mod load;
 mod open;
-mod run;
+mod runner;
 mod take;
 mod undo;
 #[cfg(test)]
@@ -18,20 +19,17 @@ mod undo;
 mod with_postgres;
 
 use self::open::Moment;
-pub(crate) use self::undo::{database_restore::run as restore_database, load::cancel as cancel_load};
+pub(crate) use self::{database_restore::run as restore_database, load::cancel as cancel_load};
 use super::psql;
 use crate::{
     api::CLUSTERS,
-    cli::{Before, Change, Look},
+    cli::{Before, Look},
     error::{Error, Result},
     exec::name_database,
     request::Goal,
     session::Session,
     terminal, time, wait,
 };
-
-/// A sentence names so many things, and counts the rest.
-const MOST_NAMES: usize = 5;
 
 pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
     refuse_unused_flags(call, session.wants_json)?;
@@ -64,7 +62,7 @@ pub(crate) async fn run(session: &Session, call: &Look) -> Result<i32> {
         None => None,
     };
     match (&call.take, look) {
-        (Some(table), look) => take::run(session, call, &cluster, look, table, database.as_deref()).await,
+        (Some(table), look) => take::run(session, call, look, table, database.as_deref()).await,
         (None, Some(look)) if session.wants_json => session.print_object(&open::summarize(&look)),
         (None, Some(_)) => {
             let database = database.iter().flat_map(|database| ["-d".to_owned(), name_database(database)]);
@@ -91,44 +89,6 @@ fn refuse_unused_flags(call: &Look, wants_json: bool) -> Result<()> {
         return Ok(());
     };
     Err(Error::WrongCall(problem.to_owned()))
-}
-
-async fn confirm(call: &Look, effect: &str) -> Result<()> {
-    terminal::confirm(&Change { name: call.name.clone(), yes: call.yes, confirm: None, dry_run: false }, effect).await
-}
-
-/// Only the first line of a statement is indented, because the later ones may be inside of a text.
-fn print_statements(statements: &[String]) -> Result<()> {
-    let text = statements.iter().map(|statement| format!("  {statement}")).collect::<Vec<_>>().join("\n");
-    let steers_terminal = |character: char| character.is_control() && !['\n', '\t'].contains(&character);
-    terminal::print(&text.replace(steers_terminal, " "))?;
-    if text.contains(steers_terminal) {
-        terminal::warn(
-            "Control characters in these statements are shown as spaces. With -o json they stay as they are.",
-        );
-    }
-    Ok(())
-}
-
-/// Such as `1 row` or `3,000 rows`.
-fn count_rows(rows: i64) -> String {
-    count(rows, "row")
-}
-
-fn count(number: i64, noun: &str) -> String {
-    let mut digits = number.to_string();
-    for at in (1..digits.len()).rev().skip(2).step_by(3) {
-        digits.insert(at, ',');
-    }
-    format!("{digits} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
-/// Such as `a, b, c, d, e and 3 more`.
-fn join_names(names: &[String]) -> String {
-    match names.split_at_checked(MOST_NAMES) {
-        Some((named, rest)) if !rest.is_empty() => format!("{} and {} more", named.join(", "), rest.len()),
-        _ => names.join(", "),
-    }
 }
 
 #[cfg(test)]
@@ -174,10 +134,5 @@ mod tests {
         ] {
             assert!(!is_valid(flags), "{flags}");
         }
-    }
-
-    #[test]
-    fn thousands_are_separated() {
-        assert_eq!([1, 999, 3000, 1_234_567].map(count_rows), ["1 row", "999 rows", "3,000 rows", "1,234,567 rows"]);
     }
 }

@@ -9,6 +9,7 @@ use pgherd_crds::v1alpha1::{
     conditions::{ARCHIVING, PRIMARY_AVAILABLE},
     postgres_cluster::Target,
 };
+use pgherd_loader::entry_id::EntryId;
 
 use super::{
     backups::{find_other_place, list_backups},
@@ -17,7 +18,6 @@ use super::{
 use crate::{
     api::CLUSTERS,
     cli::Restore,
-    entry_id::EntryId,
     error::{Error, Result},
     objects::{Cluster, Text},
     request::Goal,

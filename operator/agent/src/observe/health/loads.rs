@@ -1,21 +1,41 @@
-//! Looks after the loads of whole databases, which run outside of the agent. A temporary copy reports that it is being read, and a
-//! primary drops what a load has left that died with its pod.
+//! Looks after the runs and the loads, which are processes outside of the agent. An instance reports its runs, a temporary copy reports
+//! that it is being read, and a primary drops what a load has left that died with its pod.
 
 use pgherd_core::agent_api::Phase;
 use pgherd_loader::{
     database::drop_orphans,
     protocol::{IS_BEING_READ, NAME_PREFIX, READERS_PREFIX},
+    runner::record,
 };
 use tokio::sync::Notify;
 
 use super::{TICK, TIMEOUT, await_next_check};
 use crate::{
     postgres::{
-        loader::observe_site,
+        loader::{name_folder, observe_site},
         sql::{Session, SqlError},
     },
     state::agent::Agent,
 };
+
+/// Never ends.
+pub(super) async fn keep_reporting_runs(agent: &Agent) {
+    let mut reported = Vec::new();
+    loop {
+        // It may wait for the lock of a file.
+        let folder = name_folder(&agent.layout);
+        match tokio::task::spawn_blocking(move || record::list(&folder)).await {
+            Ok(Ok(runs)) if runs == reported => {}
+            Ok(Ok(runs)) => {
+                agent.board.update(|status| status.health.runs.clone_from(&runs));
+                reported = runs;
+            }
+            Ok(Err(error)) => tracing::warn!(%error, "failed to read the records of the runs"),
+            Err(error) => tracing::warn!(%error, "failed to wait for the records of the runs"),
+        }
+        agent.tick(TICK).await;
+    }
+}
 
 /// Never ends.
 pub(super) async fn keep_reporting_readers(agent: &Agent) {

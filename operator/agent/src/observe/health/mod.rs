@@ -50,6 +50,7 @@ pub async fn keep_checking(agent: Arc<Agent>) {
         foreign_senders::keep_room(&agent),
         loads::keep_dropping_orphans(&agent),
         loads::keep_reporting_readers(&agent),
+        loads::keep_reporting_runs(&agent),
         outside_replica::keep_reporting(&agent),
         slot_copies::keep_refreshing(&agent),
         slow_resets::keep_reporting(&agent),

@@ -2,7 +2,6 @@
 //! now ends with an error.
 
 pub(super) mod accident_search;
-pub(super) mod names;
 mod render;
 
 use jiff::{Timestamp, Zoned};
@@ -11,20 +10,22 @@ use pgherd_crds::{
     Reason,
     v1alpha1::postgres_cluster::{MemberPhase::Known, MemberStatus},
 };
+use pgherd_loader::{
+    accident::{
+        Accident,
+        loss::{Loss, list_shown},
+        names::add_names,
+    },
+    entry_id::{EntrySpan, Position},
+    undo,
+    words::count_rows,
+};
 use serde_json::{Value, json};
 
-use self::names::add_names;
-use super::{
-    accident::Accident,
-    count_rows,
-    loss::{Loss, list_shown},
-    undo,
-};
 use crate::{
     cli::{Before, Look},
-    entry_id::{EntrySpan, Position},
     error::{DONE, Error, Result},
-    exec::{EXEC, Instance, PROGRAM, Server, describe_failure, failed_to_run},
+    exec::{EXEC, Instance, PROGRAM, Psql, Server, describe_failure, failed_to_run},
     json::Fields,
     objects::{Cluster, Text},
     session::Session,
@@ -141,7 +142,7 @@ async fn observe_list(session: &Session, cluster: &Cluster, question: Question) 
     flags.push("--spans".to_owned());
     flags.extend(include.map(|_| "--neighbours".to_owned()));
     let (mut losses, covered) = search(reader, &flags).await?;
-    if let Err(error) = add_names(&primary.unwrap_or(reader), &mut losses).await {
+    if let Err(error) = add_names(&Psql(&primary.unwrap_or(reader)), &mut losses).await {
         terminal::warn(&format!("Some names may be missing. {error}"));
     }
     // An undo that fails drops the database that it had begun to fill.

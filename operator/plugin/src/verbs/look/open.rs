@@ -8,20 +8,25 @@ use pgherd_crds::{
     names::keys,
     v1alpha1::{conditions::STALLED, postgres_cluster::ScriptRun},
 };
-use pgherd_loader::protocol::{IS_BEING_READ, READERS_PREFIX};
+use pgherd_loader::{
+    protocol::{IS_BEING_READ, NAME_PREFIX, READERS_PREFIX},
+    server::ask,
+    words::count,
+};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{
-    confirm, count,
-    logical_restore::{ask, host::find_readers},
-    undo::load,
+    copies::{find_readers, require_same, shows_same_moment},
+    dialog::confirm,
+    load,
+    runner::Runner,
 };
 use crate::{
     api::CLUSTERS,
     cli::Look,
     error::{DONE, Error, Result},
-    exec::{EXEC, Instance, Server},
+    exec::{EXEC, Instance, Psql, Server},
     json::Fields,
     objects::{Cluster, Text},
     request::Goal,
@@ -75,20 +80,6 @@ pub(super) async fn open(
     Ok((await_ready(session, source, &look).await?, Some(await_ready(session, source, &later).await?)))
 }
 
-/// Refuses to go on if another command has deleted or replaced this copy. Its name alone says nothing about its moment.
-pub(super) async fn require_unchanged(session: &Session, copy: &Cluster) -> Result<()> {
-    require_same(session.api.find(CLUSTERS, copy.name()).await?.as_ref(), copy)
-}
-
-fn require_same(found: Option<&Cluster>, named: &Cluster) -> Result<()> {
-    let what = match found {
-        Some(found) if found.metadata.uid == named.metadata.uid && shows_same_moment(found, named) => return Ok(()),
-        Some(_) => "replaced",
-        None => "deleted",
-    };
-    Err(Error::Refused(format!("somebody has {what} {} meanwhile. Repeat the command.", named.name())))
-}
-
 /// Returns the copy that shows the `goal`.
 async fn begin(session: &Session, call: &Look, source: &Cluster, moment: Moment, goal: Goal) -> Result<Cluster> {
     let name = moment.name_copy(source.name());
@@ -119,7 +110,7 @@ async fn begin(session: &Session, call: &Look, source: &Cluster, moment: Moment,
 async fn refuse_if_read(session: &Session, source: &Cluster, look: &Cluster) -> Result<()> {
     let Some(pod) = look.primary() else { return Ok(()) };
     if let Ok(true) =
-        ask(&Instance { session, pod }, "postgres", &format!("SELECT to_jsonb(({IS_BEING_READ}))"), &[]).await
+        ask(&Psql(&Instance { session, pod }), "postgres", &format!("SELECT to_jsonb(({IS_BEING_READ}))"), &[]).await
     {
         let end = session.style().command(&format!("kubectl pgherd look {} --end", source.name()));
         return Err(Error::Refused(format!(
@@ -136,9 +127,21 @@ async fn end_loads(session: &Session, source: &str) -> Result<()> {
     let cluster = session.api.get(CLUSTERS, source).await?;
     let Some(pod) = cluster.primary() else { return Ok(()) };
     session.api.require("create", EXEC, pod).await?;
-    match load::end(&Instance { session, pod }, None).await? {
+    let primary = Instance { session, pod };
+    let has_database =
+        format!("SELECT to_jsonb(EXISTS (SELECT FROM pg_database WHERE starts_with(datname, '{NAME_PREFIX}')))");
+    let runner = match Runner::start_if_present(&primary).await? {
+        Some(runner) => runner,
+        None if ask(&Psql(&primary), "postgres", &has_database, &[]).await? => {
+            return Err(Error::Failed(format!(
+                "An older plugin has begun a load in {pod}. Use that plugin to end it."
+            )));
+        }
+        None => return Ok(()),
+    };
+    match load::end(runner, None).await? {
         0 => Ok(()),
-        loads => session.say(&format!("This has ended {} in {pod}.", count(loads as i64, "load"))),
+        loads => session.say(&format!("This has ended {} in {pod}.", count(loads, "load"))),
     }
 }
 
@@ -177,7 +180,7 @@ fn may_await_cleanup(look: &Cluster) -> bool {
 /// They were not committed at the copy's moment, so this changes none of its data.
 pub(super) async fn roll_back_prepared(look: &impl Server) -> Result<()> {
     let script = include_str!("prepared.sql");
-    for database in ask::<Vec<String>>(look, "postgres", script, &[]).await? {
+    for database in ask::<Vec<String>>(&Psql(look), "postgres", script, &[]).await? {
         look.query(&database, script, &[]).await?;
     }
     Ok(())
@@ -284,12 +287,6 @@ fn refuse_clients(spec: &mut Value) {
 
 fn is_look_at(cluster: &Cluster, source: &str) -> bool {
     cluster.spec.keep_for().is_some() && cluster.source() == source
-}
-
-fn shows_same_moment(look: &Cluster, wanted: &Cluster) -> bool {
-    let [shown, wanted] =
-        [look, wanted].map(|copy| copy.recovery().map(|it| (&it.from.system_id, it.timeline, &it.target)));
-    shown == wanted
 }
 
 fn find_expiry(look: &Cluster) -> Option<Timestamp> {

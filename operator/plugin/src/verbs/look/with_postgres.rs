@@ -2,9 +2,12 @@
 //! repaired from a real recovery. pg_dump judges the result.
 
 mod accidents;
+mod child;
 mod claims;
+mod concurrency;
 mod database_restores;
 mod hard;
+mod kubernetes;
 mod leftovers;
 mod loads;
 mod pod;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use pgherd_core::postgres::{shutdown::Shutdown, standby_minimums::Minimums};
+use pgherd_loader::entry_id::Position;
 use serde_json::{Value, json};
 
 use super::{
@@ -14,7 +15,6 @@ use super::{
 use crate::{
     api::CLUSTERS,
     diagnosis::{State, find_state},
-    entry_id::Position,
     error::{Error, Result},
     exec::{Server, failed_to_run},
     json::Fields,

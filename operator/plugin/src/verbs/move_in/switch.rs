@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use pgherd_core::postgres::shutdown::Shutdown;
 use pgherd_crds::v1alpha1::postgres_cluster::StandbyPhase;
+use pgherd_loader::entry_id::Position;
 use serde_json::{Value, json};
 
 use super::{
@@ -18,7 +19,6 @@ use super::{
 use crate::{
     api::{CLUSTERS, LEASES, PODS},
     diagnosis::is_unread,
-    entry_id::Position,
     error::{Error, Result},
     exec::{Server, describe_failure, failed_to_run},
     json::Fields,

@@ -8,10 +8,10 @@ use std::{
 
 use futures::future::join_all;
 use pgherd_crds::v1alpha1::postgres_cluster::MemberStatus;
+use pgherd_loader::entry_id::Position;
 
 use crate::{
     api::CLUSTERS,
-    entry_id::Position,
     error::{Error, Result},
     exec::{Instance, PROGRAM, Server, describe_failure, failed_to_run},
     json::Fields,

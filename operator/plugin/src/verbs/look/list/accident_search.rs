@@ -1,15 +1,18 @@
 //! Finds the accident for an undo, together with the small transactions around it.
 
+use pgherd_loader::{
+    accident::{Accident, evidence::Coverage},
+    entry_id::EntrySpan,
+};
+
 use super::{Question, find_min_rows, observe_list, render};
 use crate::{
     cli::{Before, Look},
-    entry_id::EntrySpan,
     error::{Error, Result},
     json::Fields,
     objects::Cluster,
     session::Session,
     terminal,
-    verbs::look::{accident::Accident, evidence::Coverage},
 };
 
 pub(crate) async fn find_accident(

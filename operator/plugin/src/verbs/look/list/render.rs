@@ -3,18 +3,16 @@
 use std::collections::BTreeSet;
 
 use jiff::Zoned;
-use serde_json::Value;
-
-use crate::{
-    json::Fields,
-    screens::layout::table,
-    time,
-    verbs::look::{
-        accident::Accident,
-        count,
+use pgherd_loader::{
+    accident::{
+        Accident,
         loss::{Kind, Loss},
     },
+    words::count,
 };
+use serde_json::Value;
+
+use crate::{json::Fields, screens::layout::table, time};
 
 /// No line is cut, because the user has to copy the table's name.
 pub(super) fn build_table(losses: &[&Loss], now: &Zoned) -> Vec<String> {
@@ -77,7 +75,15 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{screens::tests::now, verbs::look::loss::tests::loss};
+    use crate::screens::tests::now;
+
+    /// A loss in the database `app`, with further fields.
+    fn loss(id: &str, kind: &str, mut fields: Value) -> Loss {
+        let common =
+            json!({"id": id, "kind": kind, "time": "2026-12-18T01:50:00Z", "databaseOid": 5, "database": "app"});
+        fields.as_object_mut().unwrap().extend(common.as_object().unwrap().clone());
+        serde_json::from_value(fields).unwrap()
+    }
 
     #[test]
     fn a_burst_has_a_line_of_its_own_above_its_tables() {

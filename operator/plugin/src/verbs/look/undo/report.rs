@@ -2,47 +2,43 @@
 
 mod commands;
 
+use pgherd_loader::{
+    accident::{
+        Accident,
+        neighbours::{Group, describe_transactions},
+    },
+    entry_id::EntrySpan,
+    undo::{
+        Counts,
+        plan::{UndoOutcome, UndoPlan},
+    },
+    words::{count, count_rows},
+};
 use serde_json::{Value, json};
 
 use self::commands::Commands;
-use super::{
-    plan::{Target, Undo, UndoOutcome},
-    repair::Repair,
-    verdict::Counts,
-};
 use crate::{
     cli::Look,
-    entry_id::EntrySpan,
     error::{DONE, PARTLY_UNDONE, Result},
     session::Session,
-    verbs::look::{
-        accident::Accident,
-        count, count_rows,
-        neighbours::{Group, describe_transactions},
-        print_statements,
-    },
+    verbs::look::dialog::print_statements,
 };
 
 /// A list has at most so many lines. `-o json` has all of them.
 const MOST_LINES: usize = 6;
 const MERGE_WARNING: &str = "A merge can't tell the accident's value from the same value that somebody wrote on purpose later, and reverts both.";
 
-pub(super) fn show_plan(session: &Session, call: &Look, accident: &Accident, undo: &Undo) -> Result<()> {
-    let mut lines = Vec::new();
-    if let Target::New(database) = &undo.target {
-        lines.extend(database.explanation.clone());
-    }
+pub(super) fn show_plan(session: &Session, call: &Look, accident: &Accident, undo: &UndoPlan) -> Result<()> {
+    let mut lines = Vec::from_iter(undo.explanation.clone());
     lines.extend(build_list(
         "The undo creates these objects as they were, with all that belongs to them:",
         &undo.objects,
     ));
-    let repairs: Vec<String> =
-        undo.repairs.tables.iter().filter(|repair| repair.may_write()).map(Repair::describe).collect();
     lines.extend(build_list(
         "The undo repairs these tables. Writes to them, and to the tables that they refer to, wait meanwhile:",
-        &repairs,
+        &undo.repairs,
     ));
-    if let Target::InPlace(_) = undo.target {
+    if undo.is_in_place {
         let commands = Commands { session, call, id: undo.id };
         lines.extend(
             [true, false].into_iter().flat_map(|are_similar| commands.describe_neighbours(accident, are_similar)),
@@ -75,14 +71,14 @@ pub(super) fn finish(
     session: &Session,
     call: &Look,
     accident: &Accident,
-    undo: &Undo,
+    undo: &UndoPlan,
     outcome: &UndoOutcome,
 ) -> Result<i32> {
     let code = if outcome.left.is_empty() { DONE } else { PARTLY_UNDONE };
     if session.wants_json {
         return session.print_object(&summarize(accident, undo, outcome, call.dry_run)).map(|_| code);
     }
-    let (id, database) = (undo.id, undo.database());
+    let (id, database) = (undo.id, &undo.database);
     let commands = Commands { session, call, id };
     let mut notes = vec![format!("This covers only {}.", describe_transactions(&accident.list_transactions()))];
     notes.extend(undo.notes.iter().cloned());
@@ -91,12 +87,12 @@ pub(super) fn finish(
     }
     describe_outcome(id, database, outcome, &notes, call.dry_run).iter().try_for_each(|line| session.say(line))?;
     let has_similar = accident.neighbours.iter().any(|group| group.is_similar);
-    if !call.dry_run && !undo.statements().is_empty() {
+    if !call.dry_run && !undo.statements.is_empty() {
         session.say(&format!(
             "To use {database}, stop the applications, and run these statements in the database postgres:"
         ))?;
-        print_statements(undo.statements())?;
-    } else if has_similar && matches!(undo.target, Target::InPlace(_)) {
+        print_statements(&undo.statements)?;
+    } else if has_similar && undo.is_in_place {
         session.say(&commands.advise_on_neighbours(true))?;
     } else if outcome.can_merge {
         session.say(&format!("To repair these rows too: {}", commands.repeat(call.neighbours, true)))?;
@@ -108,7 +104,7 @@ pub(super) fn finish(
     Ok(code)
 }
 
-fn describe_take_back(undo: &Undo, outcome: &UndoOutcome, command: &str) -> Vec<String> {
+fn describe_take_back(undo: &UndoPlan, outcome: &UndoOutcome, command: &str) -> Vec<String> {
     let Some(schema) = &outcome.saved_in else {
         let advice = "It has overwritten nothing. To take the undo back, drop what it has created.";
         return (!undo.objects.is_empty()).then(|| advice.to_owned()).into_iter().collect();
@@ -174,11 +170,11 @@ fn build_list(heading: &str, items: &[String]) -> Vec<String> {
     heading.into_iter().chain(items[..shown].iter().map(|item| format!("  {item}"))).chain(rest).collect()
 }
 
-fn summarize(accident: &Accident, undo: &Undo, outcome: &UndoOutcome, is_dry_run: bool) -> Value {
+fn summarize(accident: &Accident, undo: &UndoPlan, outcome: &UndoOutcome, is_dry_run: bool) -> Value {
     json!({
         "id": undo.id,
         "result": if is_dry_run { "DryRun" } else if outcome.left.is_empty() { "Undone" } else { "PartlyUndone" },
-        "database": undo.database(),
+        "database": undo.database,
         "transactions": accident.list_transactions(),
         "neighbours": accident.neighbours,
         "objects": undo.objects,
@@ -186,7 +182,7 @@ fn summarize(accident: &Accident, undo: &Undo, outcome: &UndoOutcome, is_dry_run
         "notes": undo.notes.iter().chain(&outcome.left).collect::<Vec<_>>(),
         "left": outcome.left,
         "savedIn": outcome.saved_in,
-        "statements": undo.statements(),
+        "statements": undo.statements,
     })
 }
 

@@ -82,8 +82,8 @@ async fn repair_all(site: &Site, min_rows: u64, cases: &[(&str, &str, Repair)]) 
             let (undo, outcome) = result.unwrap_or_else(|error| panic!("{case}: {error}"));
             let is_beside = repair == Repair::UndoBeside;
             assert_eq!(outcome.left.len(), usize::from(is_beside), "{case}: {:?}", outcome.left);
-            assert_eq!(undo.database(), if is_beside { "shop_restored" } else { "shop" }, "{case}");
-            site.live.sql(&undo.statements().concat());
+            assert_eq!(undo.database, if is_beside { "shop_restored" } else { "shop" }, "{case}");
+            site.live.sql(&undo.statements.concat());
             let losses = scene.find_accident().await.losses;
             assert!(losses.iter().all(|loss| loss.is_undone != is_beside), "{case}: {losses:?}");
         }

@@ -1,10 +1,12 @@
 //! An undo claims only what it knows, and guesses in the safe direction. The accidents happen in a newsletter's database.
 
+use pgherd_loader::{accident::loss::list_shown, entry_id::EntrySpan};
+
 use super::{
     leftovers::expect_left,
     site::{Scene, Shop, Site},
 };
-use crate::{cli::Inclusion, entry_id::EntrySpan, verbs::look::loss::list_shown};
+use crate::cli::Inclusion;
 
 pub(super) const NEWSLETTER: &str = "SET ROLE app;
     CREATE TABLE members (id serial PRIMARY KEY, email text, is_active bool);

@@ -2,29 +2,27 @@
 
 use std::{path::Path, process::Stdio};
 
-use pgherd_loader::protocol::{Report, WantedDatabase};
+use pgherd_loader::{
+    database_restore::present::Present,
+    protocol::{Report, WantedDatabase},
+    runner::messages::{Event, Request},
+};
 use pgherd_test_kit::realistic::{self, Contents};
 use tokio::process::Child;
 
 use super::{
+    pod::{connect, ignore},
     postgres::{Postgres, hand_over, run, workspace},
     site::{Shop, Site},
 };
 use crate::{
     cli::Overrides,
     error::{Error, Result},
-    exec::Server,
+    exec::{Psql, Server},
     verbs::look::{
-        logical_restore::LogicalRestore,
-        undo::{
-            PREFIX,
-            database_restore::{
-                plan::check_past,
-                present::Present,
-                swap::{end_replica_sessions, swap_names},
-            },
-            load,
-        },
+        database_restore::{end_replica_sessions, swap},
+        load,
+        runner::{Listener, Runner},
     },
 };
 
@@ -42,10 +40,6 @@ pub(super) async fn open_look(site: &Site) -> Postgres {
     site.open_look(&lsn).await
 }
 
-pub(super) fn build_restore<'a>(site: &'a Site, look: &'a Postgres) -> LogicalRestore<'a, Postgres> {
-    LogicalRestore::new(PREFIX, look, &site.live, &|_| Ok(()))
-}
-
 /// A database that is loaded and proven.
 pub(super) struct Loaded {
     pub present: Present,
@@ -53,24 +47,34 @@ pub(super) struct Loaded {
 }
 
 pub(super) fn wanted(database: &str) -> WantedDatabase {
-    WantedDatabase { database: database.to_owned(), moment: "then".to_owned(), spellings: vec!["then".to_owned()] }
+    WantedDatabase { database: database.to_owned(), moment: "then".to_owned(), target: "--to then".to_owned() }
 }
 
 /// Begins a load, or attaches to it.
 pub(super) async fn load(
-    restore: &LogicalRestore<'_, Postgres>,
-    database: &str,
-    overrides: Overrides,
+    site: &Site,
+    look: &Postgres,
+    (database, overrides): (&str, Overrides),
+    listener: Listener<'_>,
 ) -> Result<Loaded> {
-    let (present, wanted) = (Present::inspect(restore.into, database).await?, wanted(database));
-    let (report, is_attached) = match load::find(restore.into, &wanted).await? {
-        Some(report) => (report, true),
-        None => (load::start(restore, &wanted, check_past(restore, &present).await?, overrides).await?, false),
-    };
-    Ok(Loaded {
-        present,
-        report: load::follow(restore.into, report, (overrides, is_attached), restore.progress).await?,
-    })
+    let (present, wanted) = (Present::inspect(&Psql(&site.live), database).await?, wanted(database));
+    if let Some(found) = load::find(&site.live, &wanted, listener).await? {
+        let report = load::follow(&site.live, &found.name, overrides.accepts_differences_of(&found), listener).await?;
+        return Ok(Loaded { present, report });
+    }
+    let (mut runner, link) = connect(&site.live, look).await?;
+    runner.ask::<i64>(&Request::Load { wanted, overrides, copy: link.access }, listener).await?;
+    Ok(Loaded { present, report: runner.proceed(false, listener).await? })
+}
+
+async fn swap_in(site: &Site, Loaded { present, report }: Loaded) -> Result<Loaded> {
+    let (_, report) = swap(&site.live, &report, &present, &ignore).await?;
+    Ok(Loaded { present, report })
+}
+
+/// Returns their number.
+pub(super) async fn end_loads(site: &Site) -> i64 {
+    load::end(Runner::start(&site.live, &[]).await.unwrap(), None).await.unwrap()
 }
 
 pub(super) async fn restore_database_with(
@@ -79,9 +83,7 @@ pub(super) async fn restore_database_with(
     database: &str,
     overrides: Overrides,
 ) -> Result<Loaded> {
-    let restore = build_restore(site, look);
-    let mut loaded = load(&restore, database, overrides).await?;
-    swap_names(&restore, &mut loaded.report, &loaded.present).await.map(|_| loaded)
+    swap_in(site, load(site, look, (database, overrides), &ignore).await?).await
 }
 
 pub(super) async fn restore_database(site: &Site, look: &Postgres, database: &str) -> Result<Loaded> {
@@ -175,8 +177,8 @@ async fn an_index_that_the_copy_has_yet_to_rebuild_is_awaited_and_one_that_a_use
             json_build_object('indexes', json_build_object('awaited'::regclass::oid, ARRAY[0, 0]))) \\gexec";
     look.run(mark).await;
     site.live.sql("CREATE ROLE pgherd_replication");
-    let rebuild_when_awaited = |line: &str| {
-        if line.contains("rebuilt its indexes") {
+    let rebuild_when_awaited = |event: Event| {
+        if matches!(event, Event::Progress(line) if line.contains("rebuilt its indexes")) {
             run(look.client("psql").args([
                 "shop",
                 "-c",
@@ -187,9 +189,8 @@ async fn an_index_that_the_copy_has_yet_to_rebuild_is_awaited_and_one_that_a_use
         }
         Ok(())
     };
-    let restore = LogicalRestore::new(PREFIX, &look, &site.live, &rebuild_when_awaited);
-    let mut loaded = load(&restore, "shop", Overrides::default()).await.unwrap();
-    swap_names(&restore, &mut loaded.report, &loaded.present).await.unwrap();
+    let loaded = load(&site, &look, ("shop", Overrides::default()), &rebuild_when_awaited).await.unwrap();
+    let loaded = swap_in(&site, loaded).await.unwrap();
     assert!(loaded.report.notes.concat().contains("don't come back: public.abandoned."), "{:?}", loaded.report.notes);
     assert_eq!(
         site.live.run("SELECT indexrelid::regclass FROM pg_index WHERE indrelid = 'visits'::regclass").await,
@@ -218,13 +219,12 @@ async fn what_is_bound_to_the_database_is_refused_before_the_load_and_before_a_s
         ),
         ("BEGIN; PREPARE TRANSACTION 'open'", "COMMIT PREPARED 'open'", "has prepared transactions"),
     ] {
-        let restore = build_restore(&site, &look);
-        let mut loaded = load(&restore, "shop", Overrides::default()).await.unwrap();
+        let loaded = load(&site, &look, ("shop", Overrides::default()), &ignore).await.unwrap();
         site.live.run(create).await;
-        assert_refused(Present::inspect(&site.live, "shop").await, words);
-        assert_refused(swap_names(&restore, &mut loaded.report, &loaded.present).await, words);
+        assert_refused(Present::inspect(&Psql(&site.live), "shop").await.map_err(Error::from), words);
+        assert_refused(swap_in(&site, loaded).await, words);
         site.live.run(remove).await;
-        load::end(&site.live, None).await.unwrap();
+        end_loads(&site).await;
         site.live.await_answer(DATABASES, "postgres shop").await;
         await_held_sessions(&site.live, "1").await;
     }
@@ -249,14 +249,13 @@ async fn after_an_error_or_an_interruption_the_old_database_is_whole_and_open() 
     let look = open_look(&site).await;
     site.live.run(LATER_WRITE).await;
     let assert_unchanged = async || {
-        load::end(&site.live, Some("shop")).await.unwrap();
+        end_loads(&site).await;
         site.live.await_answer(DATABASES, "postgres shop").await;
         assert_eq!(site.live.run(&format!("\\connect shop app\n{VISITS}")).await, "101");
     };
 
     // The user declines after the load.
-    let restore = build_restore(&site, &look);
-    load(&restore, "shop", Overrides::default()).await.unwrap();
+    load(&site, &look, ("shop", Overrides::default()), &ignore).await.unwrap();
     assert_unchanged().await;
 
     // This lock holds the swap up after its first rename.

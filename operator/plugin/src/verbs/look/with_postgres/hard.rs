@@ -3,14 +3,12 @@
 use pgherd_test_kit::hard::{self, Case, Description, Way};
 
 use super::{
-    database_restores::{build_restore, open_look, restore_database},
+    database_restores::{end_loads, open_look, restore_database},
     postgres::Postgres,
+    scene::{Flags, Planned, Scene},
     site::Site,
 };
-use crate::{
-    error::{Error, Result},
-    verbs::look::undo::{load, plan::Undo},
-};
+use crate::error::{Error, Result};
 
 /// The others take seconds together.
 const SLOW: &str = "many_tables";
@@ -22,10 +20,8 @@ async fn bring_back(way: Way, site: &Site, look: &Postgres, case: &Case) -> Resu
         return Ok([report.left, report.notes].concat().join(" "));
     }
     let drop = site.list(u64::MAX, None).await.remove(0);
-    let scene = super::scene::Scene::without_copy(site, drop.id);
-    let (restore, accident) = (build_restore(site, look), scene.find_accident().await);
-    let mut undo = Undo::prepare(&restore, &accident, false).await?;
-    let outcome = undo.apply(&restore).await?;
+    let accident = Scene::without_copy(site, drop.id).find_accident().await;
+    let (undo, outcome) = Planned::new(site, (look, None), accident, Flags::default()).await?.apply().await?;
     Ok([outcome.left, undo.notes].concat().join(" "))
 }
 
@@ -45,7 +41,7 @@ async fn list_faults(way: Way, site: &Site, look: &Postgres, case: &Case, before
         }
         outcome = bring_back(way, site, look, case).await;
     }
-    load::end(&site.live, None).await.unwrap();
+    end_loads(site).await;
     let told = match outcome {
         Ok(told) => told,
         Err(error) => return vec![error.to_string()],

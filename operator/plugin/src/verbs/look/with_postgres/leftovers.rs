@@ -1,10 +1,11 @@
 //! An undo that leaves damage says so, and a merge repairs what can be repaired.
 
+use pgherd_loader::{entry_id::EntrySpan, undo::plan::UndoOutcome};
+
 use super::{
     site::{Shop, Site},
     undos::expect_refusal,
 };
-use crate::{entry_id::EntrySpan, verbs::look::undo::plan::UndoOutcome};
 
 pub(super) fn expect_left(outcome: &UndoOutcome, words: &[&str]) {
     let left = outcome.left.join("\n");

@@ -1,26 +1,24 @@
 //! The load of a whole database: it goes on alone, yields to the application, and proves its result.
 
 use pgherd_loader::{
+    control,
     database::drop_orphans,
-    protocol::{IS_BEING_READ, NAME_PREFIX, Report, Request, State, WantedDatabase},
+    protocol::{IS_BEING_READ, NAME_PREFIX, Report, State, WantedDatabase},
 };
 use pgherd_test_kit::wait_until;
 
 use super::{
     database_restores::{
-        DATABASES, assert_refused, build_restore, open_look, restore_database, restore_database_with, wanted,
+        DATABASES, assert_refused, end_loads, load, open_look, restore_database, restore_database_with, wanted,
     },
-    pod::{close_endpoint, describe_site, set_free_mib},
+    pod::{close_endpoint, describe_site, ignore, install_old_program, set_free_mib},
     postgres::Postgres,
     site::{Shop, Site},
     takes::take,
 };
 use crate::{
     cli::Overrides,
-    verbs::look::{
-        logical_restore::host::Host,
-        undo::{load, preflight::LoadPreflight},
-    },
+    verbs::look::{load, runner::Runner},
 };
 
 const PARTLY: Overrides = Overrides { partly: true, accept_differences: false };
@@ -30,18 +28,21 @@ const SCARCE_MIB: u64 = 900;
 const FULL_MIB: u64 = 400;
 const VISITS: &str = "SET ROLE app; CREATE TABLE visits AS SELECT generate_series(1, 100) AS id;";
 
+/// The plugin loses its connection once the load has begun.
 async fn begin(site: &Site, look: &Postgres) -> Report {
-    load::start(&build_restore(site, look), &wanted("shop"), LoadPreflight::default(), Overrides::default())
-        .await
-        .unwrap()
+    tokio::select! {
+        ended = load(site, look, ("shop", Overrides::default()), &ignore) => panic!("the load did not wait: {:?}", ended.err()),
+        () = wait_until("the load has begun", async || !list_loads(site).is_empty()) => list_loads(site).remove(0),
+    }
+}
+
+fn list_loads(site: &Site) -> Vec<Report> {
+    control::list(&describe_site(&site.live)).unwrap()
 }
 
 async fn await_step(site: &Site, words: &str) {
-    wait_until(&format!("the load is {words}"), async || {
-        let reports = site.live.ask_loader(&Request::List).await.unwrap().unwrap();
-        matches!(&reports[0].state, State::Working(step) if step.starts_with(words))
-    })
-    .await;
+    let is_there = async || matches!(&list_loads(site)[0].state, State::Working(step) if step.starts_with(words));
+    wait_until(&format!("the load is {words}"), is_there).await;
 }
 
 #[tokio::test]
@@ -56,16 +57,13 @@ async fn a_load_waits_for_room_without_the_plugin_and_only_the_same_command_swap
     look.await_answer(IS_BEING_READ, "t").await;
     assert_eq!(drop_orphans(&describe_site(&site.live)).await.unwrap(), [""; 0]);
     assert_refused(
-        load::find(&site.live, &WantedDatabase { spellings: Vec::new(), ..wanted("shop") }).await,
+        load::find(&site.live, &WantedDatabase { target: "--to now".to_owned(), ..wanted("shop") }, &ignore).await,
         "another command is loading shop",
     );
 
     set_free_mib(&site.live, 10 * SCARCE_MIB);
-    let watch = Request::Watch { name: name.clone(), wait_ms: 120_000 };
-    assert_eq!(
-        site.live.ask_loader(&watch).await.unwrap().unwrap()[0].state,
-        State::Loaded { differences: Vec::new() }
-    );
+    wait_until("the load has stopped", async || !list_loads(&site)[0].state.is_busy()).await;
+    assert_eq!(list_loads(&site)[0].state, State::Loaded { differences: Vec::new() });
     look.await_answer(IS_BEING_READ, "f").await;
     assert_eq!(site.live.run("SELECT count(*) FROM visits").await, "0");
     assert_eq!(restore_database(&site, &look, "shop").await.unwrap().report.name, name);
@@ -80,13 +78,16 @@ async fn a_load_that_is_cancelled_or_yields_or_dies_leaves_no_database() {
     set_free_mib(&site.live, SCARCE_MIB);
     let name = begin(&site, &look).await.name;
     site.live.await_answer(DATABASES, &format!("{name} postgres shop")).await;
-    assert_eq!(load::end(&site.live, Some("shop")).await.unwrap(), 1);
+    let runner = Runner::start(&site.live, &[]).await.unwrap();
+    assert_eq!(load::end(runner, Some(&format!("{NAME_PREFIX}1"))).await.unwrap(), 0, "the cancel of an earlier load");
+    assert_eq!(end_loads(&site).await, 1);
     assert_eq!(site.live.sql(DATABASES), "postgres shop");
 
-    let report = begin(&site, &look).await;
-    site.live.await_answer(DATABASES, &format!("{} postgres shop", report.name)).await;
-    set_free_mib(&site.live, FULL_MIB);
-    let error = load::follow(&site.live, report, Default::default(), &|_| Ok(())).await.unwrap_err().to_string();
+    let fill = async {
+        site.live.await_answer(&format!("SELECT ({DATABASES}) LIKE '{NAME_PREFIX}%'"), "t").await;
+        set_free_mib(&site.live, FULL_MIB);
+    };
+    let error = tokio::join!(restore_database(&site, &look, "shop"), fill).0.err().unwrap().to_string();
     assert!(error.contains("stopped, because a volume of the primary has only 400"), "{error}");
     assert_eq!(site.live.sql(DATABASES), "postgres shop");
 
@@ -199,14 +200,25 @@ async fn an_undo_and_a_take_use_no_cast_and_let_owners_functions_call_each_other
         [rows("restored.files").await, rows("restored_2.files").await],
         [rows("files").await, rows("files").await]
     );
-    let pipes = || {
-        site.live
-            .sockets
-            .read_dir()
-            .unwrap()
-            .flatten()
-            .filter(|it| it.file_name().to_string_lossy().starts_with("pipe-"))
-            .count()
-    };
-    wait_until("no pipe is left", async || pipes() == 0).await;
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_primary_of_0_12_0_that_cannot_reach_its_copies_borrows_their_program_and_merges_through_tunnels() {
+    let site = Site::with("CREATE TABLE notes (id int PRIMARY KEY, text text); INSERT INTO notes SELECT n, md5(n::text) FROM generate_series(1, 20000) n").await;
+    let before = site.live.dump();
+    let moment = site.live.sql("SELECT pg_current_wal_insert_lsn()");
+    site.live.sql("SELECT pg_switch_wal() FROM pg_create_restore_point('test')");
+    for copy in ["look", "later"] {
+        close_endpoint(&site.open_copy(copy, &moment).await);
+    }
+    install_old_program(&site.live).await;
+    assert_refused(Runner::start(&site.live, &[]).await, "no other pod can lend");
+    let scene = site.stage("UPDATE notes SET text = NULL").await;
+    assert_eq!(scene.merge().await.unwrap().1.left, [""; 0]);
+    site.live.dump().assert_same(&before, "the merge");
+    drop(scene);
+
+    // A tunnel ends with the plugin, so a load does not use one.
+    assert_refused(restore_database(&site, &open_look(&site).await, "shop").await, "does not admit the primary");
 }

@@ -1,77 +1,65 @@
-//! A plain server in the place of a pod. Its loads run in threads of the test.
+//! A plain server in the place of a pod. The folder of its socket also has the pod's other files.
 
-use std::{fs, path::Path, process::Command, thread};
+use std::{env, ffi::OsString, fs, path::Path, process::Command};
 
-use pgherd_loader::{
-    control,
-    database::{
-        self, Site,
-        pace::{Machine, Supply},
-    },
-    protocol::{READERS_PREFIX, Report, Request},
+use pgherd_loader::{database, protocol::READERS_PREFIX, runner::messages::Event};
+
+use super::{
+    child,
+    postgres::{Postgres, program},
 };
-
-use super::postgres::{Postgres, major_version};
 use crate::{
-    error::{Error, Result},
+    error::Result,
     exec::Server,
-    verbs::look::logical_restore::host::{CopyEndpoint, Host},
+    verbs::look::{
+        link::{CopyEndpoint, Link},
+        runner::Runner,
+    },
 };
 
-/// The size of the volume that loads see.
-const VOLUME_MIB: u64 = 10_000;
+pub(super) const EXEC: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/verbs/look/with_postgres/exec.sh");
 
 impl Server for Postgres {
     fn name(&self) -> &str {
         self.data.to_str().unwrap()
     }
 
-    /// As with kubectl, the program runs on when its launcher is killed.
     fn build_launcher(&self, _has_input: bool) -> Command {
-        let (client, mut launcher) = (self.client("psql"), Command::new("/bin/sh"));
-        let programs = Path::new(client.get_program()).parent().unwrap();
+        let (client, mut launcher) = (self.client("psql"), Command::new(EXEC));
         launcher.env_clear().envs(client.get_envs().map(|(name, value)| (name, value.unwrap())));
-        launcher.env("PATH", format!("{}:/usr/bin:/bin", programs.display())).args(["-c", r#""$@"; exit"#, "launcher"]);
+        launcher.envs(list_variables());
         launcher
     }
 }
 
-impl Host for Postgres {
-    fn name_run_folder(&self) -> String {
-        self.sockets.display().to_string()
-    }
-
-    async fn find_endpoint(&self) -> Result<Option<CopyEndpoint>> {
-        let (host, group) = ("127.0.0.1".to_owned(), format!("{READERS_PREFIX}test"));
-        let endpoint = CopyEndpoint { host, port: self.port, is_encrypted: false, group, rule: String::new() };
-        Ok((!self.sockets.join("closed").exists()).then_some(endpoint))
-    }
-
-    async fn ask_loader(&self, request: &Request) -> Result<Option<Vec<Report>>> {
-        let site = describe_site(self);
-        let launch = |name: &str| {
-            let (site, name, free) = (site.clone(), name.to_owned(), self.sockets.join("free"));
-            let measure = move || {
-                let free = fs::read_to_string(&free).ok().and_then(|text| text.parse().ok()).unwrap_or(VOLUME_MIB);
-                Machine {
-                    processors: 2,
-                    memory: None,
-                    volumes: vec![Supply { total: VOLUME_MIB << 20, free: free << 20 }],
-                }
-            };
-            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-            thread::Builder::new().spawn(move || runtime.block_on(database::run(&site, &name, &measure))).map(drop)
-        };
-        control::answer(&site, request.clone(), launch)
-            .await
-            .map(Some)
-            .map_err(|error| Error::Failed(error.to_string()))
-    }
+/// What `exec.sh` and the programs that it starts need.
+pub(super) fn list_variables() -> [(&'static str, OsString); 3] {
+    let psql = program("psql");
+    let programs = Path::new(psql.get_program()).parent().unwrap();
+    [
+        ("PATH", format!("{}:/usr/bin:/bin", programs.display()).into()),
+        ("PGHERD_PG_BIN", programs.into()),
+        ("TEST_BINARY", env::current_exe().unwrap().into()),
+    ]
 }
 
-pub(super) fn describe_site(server: &Postgres) -> Site {
-    let (socket, pg_dump) = (server.sockets.clone(), server.client("pg_dump").get_program().into());
-    Site { folder: socket.join("loads"), pg_dump, socket, port: server.port, major: major_version(), tls: None }
+/// A runner beside the `primary`, and its way into the `copy`.
+pub(super) async fn connect(primary: &Postgres, copy: &Postgres) -> Result<(Runner, Link)> {
+    Ok((Runner::start(primary, &[copy]).await?, link(primary, copy).await?))
+}
+
+pub(super) async fn link(primary: &Postgres, copy: &Postgres) -> Result<Link> {
+    let (host, group) = ("127.0.0.1".to_owned(), format!("{READERS_PREFIX}test"));
+    let endpoint = CopyEndpoint { host, port: copy.port, is_encrypted: false, group, rule: String::new() };
+    Link::open((primary, copy), copy.name(), (!copy.sockets.join("closed").exists()).then_some(endpoint), true).await
+}
+
+pub(super) fn ignore(_: Event) -> Result<()> {
+    Ok(())
+}
+
+pub(super) fn describe_site(server: &Postgres) -> database::Site {
+    child::describe_site(&server.sockets, server.port)
 }
 
 /// The loads of this server see so much free room from now on.
@@ -83,4 +71,11 @@ pub(super) fn set_free_mib(server: &Postgres, free: u64) {
 /// The server no longer admits readers, like a copy that `restore` has made.
 pub(super) fn close_endpoint(server: &Postgres) {
     fs::write(server.sockets.join("closed"), "").unwrap();
+}
+
+/// The pod has a program that knows no `run`, as that of 0.12.0.
+pub(super) async fn install_old_program(server: &Postgres) {
+    let install = r#"rm -f "$0" "$0-runner"; cat >"$0" && chmod +x "$0""#;
+    let output = server.feed(&["sh", "-c", install, crate::exec::PROGRAM], "#!/bin/sh\nexit 2\n").await.unwrap();
+    assert!(output.status.success());
 }

@@ -9,13 +9,15 @@ mod writes;
 use std::ops::Range;
 
 use fastrand::Rng;
+use pgherd_loader::{accident::loss::list_shown, entry_id::EntrySpan};
 
 use self::{
     accidents::{Drawn, Family},
     writes::Writes,
 };
+
 use super::site::{Scene, Shop, Site};
-use crate::{cli::Inclusion, entry_id::EntrySpan, error::Error, verbs::look::loss::list_shown};
+use crate::{cli::Inclusion, error::Error};
 
 #[tokio::test]
 #[ignore = "needs PostgreSQL"]
@@ -26,9 +28,13 @@ async fn a_result_without_damage_is_exact_and_none_loses_a_later_write() {
 #[tokio::test]
 #[ignore = "slow"]
 async fn slow_many_more_accidents_are_drawn() {
+    try_seeds(choose_seeds(4..52)).await;
+}
+
+pub(super) fn choose_seeds(usual: Range<u64>) -> Range<u64> {
     let chosen = std::env::var("PGHERD_SEEDS").ok();
     let chosen = chosen.as_ref().map(|text| text.split_once("..").expect("PGHERD_SEEDS is a range such as 7..8"));
-    try_seeds(chosen.map_or(4..52, |(first, end)| first.parse().unwrap()..end.parse().unwrap())).await;
+    chosen.map_or(usual, |(first, end)| first.parse().unwrap()..end.parse().unwrap())
 }
 
 /// How the last undo of one accident has ended.

@@ -3,8 +3,8 @@
 use super::{
     postgres::run,
     site::{Shop, Site},
+    take_backs::try_take_back,
 };
-use crate::verbs::look::undo::take_back::TakeBack;
 
 const TABLES: &str = "CREATE ROLE dumper IN ROLE pg_read_all_data; SET ROLE app;
     CREATE TABLE users (id int PRIMARY KEY, email text); INSERT INTO users VALUES (1, 'ann');
@@ -50,7 +50,7 @@ async fn with_row_security_only_the_owner_sees_saved_rows_and_its_code_does_not_
     for (role, expected) in [("app", "pgherd_journal users"), ("reader", ""), ("dumper", "")] {
         assert_eq!(list_readable(&site, role).await, expected, "{role}");
     }
-    let take_back = async || TakeBack::prepare(&site.live, scene.id).await?.apply(&site.live).await;
+    let take_back = async || try_take_back(&site, &scene).await;
     let alter = format!("SET ROLE app; ALTER TABLE {schema}.pgherd_journal");
     site.live.run(&format!("{alter} ADD CONSTRAINT own CHECK (undo > 0)")).await;
     let refusal = take_back().await.unwrap_err().to_string();

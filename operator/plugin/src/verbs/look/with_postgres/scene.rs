@@ -1,22 +1,25 @@
 //! An accident with its temporary copies. It takes the steps of `undo` without Kubernetes.
 
+use pgherd_loader::{
+    accident::{Accident, evidence::Coverage},
+    entry_id::{EntrySpan, Position},
+    runner::messages::{Request, UndoRequest},
+    undo::{
+        needs_later_copy,
+        plan::{UndoOutcome, UndoPlan},
+    },
+};
 use tokio::sync::Mutex;
 
-use super::{postgres::Postgres, site::Site};
+use super::{
+    pod::{connect, ignore, link},
+    postgres::Postgres,
+    site::Site,
+};
 use crate::{
-    cli::Inclusion,
-    entry_id::{EntrySpan, Position},
+    cli::{Inclusion, Overrides},
     error::Result,
-    verbs::look::{
-        accident::Accident,
-        evidence::Coverage,
-        logical_restore::LogicalRestore,
-        undo::{
-            PREFIX,
-            plan::{Undo, UndoOutcome},
-            repair::needs_later_copy,
-        },
-    },
+    verbs::look::{link::Link, runner::Runner},
 };
 
 /// A temporary copy with the moment that it shows.
@@ -59,11 +62,11 @@ impl<'a> Scene<'a> {
         Accident::find(&list, self.id, self.min_rows).unwrap().with_neighbours(&list, &coverage, neighbours)
     }
 
-    pub(super) async fn undo(&self) -> Result<(Undo, UndoOutcome)> {
+    pub(super) async fn undo(&self) -> Result<(UndoPlan, UndoOutcome)> {
         self.run(Flags::default()).await
     }
 
-    pub(super) async fn merge(&self) -> Result<(Undo, UndoOutcome)> {
+    pub(super) async fn merge(&self) -> Result<(UndoPlan, UndoOutcome)> {
         self.run(Flags { merge: true, ..Flags::default() }).await
     }
 
@@ -88,17 +91,19 @@ impl<'a> Scene<'a> {
         outcome
     }
 
-    pub(super) async fn run(&self, flags: Flags) -> Result<(Undo, UndoOutcome)> {
+    pub(super) async fn run(&self, flags: Flags) -> Result<(UndoPlan, UndoOutcome)> {
+        self.plan(flags).await?.apply().await
+    }
+
+    pub(super) async fn plan(&self, flags: Flags) -> Result<Planned> {
         let accident = self.with_neighbours(flags.neighbours).await;
         let (look, later) = &mut *self.copies.lock().await;
         let look = self.restore(look, "look", accident.start.position).await;
-        let mut restore = LogicalRestore::new(PREFIX, look, &self.site.live, &|_| Ok(()));
-        if needs_later_copy(&accident, flags.merge) {
-            restore.later = Some(self.restore(later, "later", accident.find_end().unwrap().position).await);
-        }
-        let mut undo = Undo::prepare(&restore, &accident, flags.merge).await?;
-        let outcome = if flags.dry_run { undo.dry_run(&restore).await } else { undo.apply(&restore).await }?;
-        Ok((undo, outcome))
+        let later = match needs_later_copy(&accident, flags.merge) {
+            true => Some(self.restore(later, "later", accident.find_end().unwrap().position).await),
+            false => None,
+        };
+        Planned::new(self.site, (look, later), accident, flags).await
     }
 
     /// A copy of the same moment is used again.
@@ -108,5 +113,40 @@ impl<'a> Scene<'a> {
             *copy = Some((moment, self.site.open_copy(name, &moment.to_string()).await));
         }
         &copy.as_ref().unwrap().1
+    }
+}
+
+/// An undo whose runner waits for the user's answer.
+pub(super) struct Planned {
+    runner: Runner,
+    _links: (Link, Option<Link>),
+}
+
+impl Planned {
+    pub(super) async fn new(
+        site: &Site,
+        (look, later): (&Postgres, Option<&Postgres>),
+        accident: Accident,
+        flags: Flags,
+    ) -> Result<Self> {
+        let (mut runner, before) = connect(&site.live, look).await?;
+        let after = match later {
+            Some(later) => Some(link(&site.live, later).await?),
+            None => None,
+        };
+        let request = UndoRequest {
+            accident,
+            merges: flags.merge,
+            is_dry_run: flags.dry_run,
+            overrides: Overrides::default(),
+            before: before.access.clone(),
+            after: after.as_ref().map(|link| link.access.clone()),
+        };
+        runner.ask::<UndoPlan>(&Request::Undo(Box::new(request)), &ignore).await?;
+        Ok(Self { runner, _links: (before, after) })
+    }
+
+    pub(super) async fn apply(self) -> Result<(UndoPlan, UndoOutcome)> {
+        self.runner.proceed(true, &ignore).await
     }
 }

@@ -3,29 +3,31 @@
 use std::{
     cell::Cell,
     fs,
+    path::Path,
     process::{Command, Stdio},
 };
 
 use jiff::Timestamp;
 use pgherd_backup::losses::{self, LossSearch, Wanted};
 use pgherd_core::postgres::{lsn::Lsn, version::VersionLayout};
+use pgherd_loader::{
+    accident::{Accident, evidence::Surroundings, loss::Loss, names::add_names},
+    entry_id::EntrySpan,
+};
 use pgherd_test_kit::wait_until;
-use serde_json::json;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
 
 use super::postgres::{Postgres, major_version, run, workspace};
 pub(super) use super::scene::{Flags, Scene};
 use crate::{
-    entry_id::EntrySpan,
-    exec::Server,
-    verbs::look::{
-        accident::Accident, evidence::Surroundings, list::names::add_names, loss::Loss, open::roll_back_prepared,
-    },
+    exec::{Psql, Server},
+    verbs::look::open::roll_back_prepared,
 };
 
-const SEGMENT_BYTES: u64 = 1 << 20;
-const SETTINGS: &str = "-c wal_keep_size=2GB -c max_prepared_transactions=2";
+pub(super) const SEGMENT_BYTES: u64 = 1 << 20;
+pub(super) const SETTINGS: &str = "-c wal_keep_size=2GB -c max_prepared_transactions=2";
 
 /// A server with the database `shop`.
 pub(super) trait Shop {
@@ -103,7 +105,7 @@ impl Dump {
 pub(super) struct Site {
     pub live: Postgres,
     /// Where the WAL stood when the backup was made.
-    start: Cell<Lsn>,
+    pub start: Cell<Lsn>,
     /// The lists begin at this time.
     since: Cell<Timestamp>,
     dir: TempDir,
@@ -162,27 +164,10 @@ impl Site {
             with_spans: true,
             with_neighbours,
         };
-        let mut search = LossSearch::new(VersionLayout::of(major_version()).unwrap(), wanted);
-        for number in self.start.get().0 / SEGMENT_BYTES..end.0.div_ceil(SEGMENT_BYTES) {
-            let segment = fs::read(self.live.data.join(format!("pg_wal/00000001{number:016X}"))).unwrap();
-            search = search.read(&segment, Lsn(number * SEGMENT_BYTES)..Lsn((number + 1) * SEGMENT_BYTES));
-        }
-        assert_eq!(search.flaw(), None);
-        let add_ids = |loss: &losses::Loss| {
-            let mut entry = json!(loss);
-            entry["id"] = json!(format!(
-                "1:{}{}",
-                loss.lsn,
-                loss.run.map(|run| format!("..1:{}", run.last_lsn)).unwrap_or_default()
-            ));
-            entry["afterId"] = json!(format!("1:{}", loss.commit_lsn));
-            entry["burstId"] = json!(loss.burst_lsn.map(|lsn| format!("1:{lsn}")));
-            serde_json::from_value(entry).unwrap()
-        };
-        let findings = search.finish();
-        let mut list = findings.losses.iter().map(add_ids).collect();
-        add_names(&self.live, &mut list).await.unwrap();
-        (list, serde_json::from_value(json!(findings.surroundings)).unwrap())
+        let (list, surroundings) = search_wal(&self.live.data, end, wanted);
+        let mut list = serde_json::from_value(Value::Array(list)).unwrap();
+        add_names(&Psql(&self.live), &mut list).await.unwrap();
+        (list, serde_json::from_value(surroundings).unwrap())
     }
 
     /// Runs the script, and restores the moment before the last accident.
@@ -222,4 +207,25 @@ impl Site {
         roll_back_prepared(&look).await.unwrap();
         look
     }
+}
+
+/// The lines that `pgherd list-losses` would print for the WAL in this data directory, and the surroundings.
+pub(super) fn search_wal(data: &Path, end: Lsn, wanted: Wanted) -> (Vec<Value>, Value) {
+    let start = wanted.reachable_from;
+    let mut search = LossSearch::new(VersionLayout::of(major_version()).unwrap(), wanted);
+    for number in start.0 / SEGMENT_BYTES..end.0.div_ceil(SEGMENT_BYTES) {
+        let segment = fs::read(data.join(format!("pg_wal/00000001{number:016X}"))).unwrap();
+        search = search.read(&segment, Lsn(number * SEGMENT_BYTES)..Lsn((number + 1) * SEGMENT_BYTES));
+    }
+    assert_eq!(search.flaw(), None);
+    let add_ids = |loss: &losses::Loss| {
+        let mut entry = json!(loss);
+        entry["id"] =
+            json!(format!("1:{}{}", loss.lsn, loss.run.map(|run| format!("..1:{}", run.last_lsn)).unwrap_or_default()));
+        entry["afterId"] = json!(format!("1:{}", loss.commit_lsn));
+        entry["burstId"] = json!(loss.burst_lsn.map(|lsn| format!("1:{lsn}")));
+        entry
+    };
+    let findings = search.finish();
+    (findings.losses.iter().map(add_ids).collect(), json!(findings.surroundings))
 }

@@ -1,15 +1,35 @@
 //! An undo can be taken back, and works with a schema of saved rows that has no record.
 
+use pgherd_loader::{
+    runner::messages::Request,
+    undo::{Counts, take_back::TakeBackPlan},
+};
+
 use super::{
     claims::{NEWSLETTER, build_loop, stage_range},
+    database_restores::assert_refused,
     leftovers::expect_left,
+    pod::ignore,
     site::{Flags, Scene, Shop, Site},
 };
-use crate::{cli::Inclusion, error::Error, verbs::look::undo::take_back::TakeBack};
+use crate::{
+    cli::Inclusion,
+    error::{Error, Result},
+    verbs::look::runner::Runner,
+};
+
+async fn plan_take_back(site: &Site, scene: &Scene<'_>) -> Result<Runner> {
+    let mut runner = Runner::start(&site.live, &[]).await?;
+    runner.ask::<TakeBackPlan>(&Request::TakeBack { id: scene.id }, &ignore).await.map(|_| runner)
+}
+
+pub(super) async fn try_take_back(site: &Site, scene: &Scene<'_>) -> Result<Vec<(String, Counts)>> {
+    plan_take_back(site, scene).await?.proceed(true, &ignore).await
+}
 
 /// Returns the number of the rows that stay.
 async fn take_back(site: &Site, scene: &Scene<'_>) -> i64 {
-    let tables = TakeBack::prepare(&site.live, scene.id).await.unwrap().apply(&site.live).await.unwrap();
+    let tables = try_take_back(site, scene).await.unwrap();
     tables.iter().map(|(_, counts)| counts.changed_since).sum()
 }
 
@@ -28,7 +48,7 @@ async fn an_undo_and_a_merge_are_taken_back_and_can_be_done_again() {
         assert_eq!(take_back(&site, &scene).await, 0);
         site.live.dump().assert_same(&damaged, "the undo that was taken back");
     }
-    assert!(matches!(TakeBack::prepare(&site.live, scene.id).await, Err(Error::NotFound(_))));
+    assert!(matches!(try_take_back(&site, &scene).await, Err(Error::NotFound(_))));
     drop(scene);
 
     let scene =
@@ -86,4 +106,29 @@ async fn the_list_shows_the_last_batch_and_a_key_that_was_used_again() {
     let outcome = scene.run(Flags { neighbours: Some(Inclusion::Similar), ..flags }).await.unwrap().1;
     expect_left(&outcome, &["inserted into public.subscriptions and deleted again"]);
     site.live.dump().assert_same(&before, "the batches");
+}
+
+#[tokio::test]
+#[ignore = "needs PostgreSQL"]
+async fn a_plan_waits_for_the_user_without_a_session_and_is_refused_once_it_is_out_of_date() {
+    let site = Site::with("CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1), (2)").await;
+    let scene = site.stage("DELETE FROM orders").await;
+    let late = scene.plan(Flags::default()).await.unwrap();
+    site.live.await_answer("SELECT count(*) FROM pg_stat_activity WHERE application_name LIKE 'pgherd%'", "0").await;
+    scene.undo().await.unwrap();
+    assert_refused(late.apply().await, "another command has undone");
+
+    let late = plan_take_back(&site, &scene).await.unwrap();
+    take_back(&site, &scene).await;
+    scene.undo().await.unwrap();
+    assert_refused(late.proceed::<Vec<(String, Counts)>>(true, &ignore).await, "or taken that back");
+    assert_eq!(site.live.run("SELECT count(*) FROM orders").await, "2");
+
+    take_back(&site, &scene).await;
+    let late = scene.plan(Flags::default()).await.unwrap();
+    site.live
+        .run("\\connect postgres\nALTER DATABASE shop RENAME TO former; CREATE DATABASE shop TEMPLATE former")
+        .await;
+    assert_refused(late.apply().await, "shop was replaced");
+    assert_eq!(site.live.run("SELECT count(*) FROM orders").await, "0");
 }

@@ -1,20 +1,19 @@
 //! `--take`, and the statements that it prints.
 
-use serde_json::Value;
+use pgherd_loader::{runner::messages::Request, take::TakePlan};
 
 use super::{
+    pod::{connect, ignore},
     postgres::Postgres,
     site::{Shop, Site},
 };
-use crate::{
-    objects::tests::typed,
-    verbs::look::{logical_restore::LogicalRestore, take::Take},
-};
 
-pub(super) async fn take(site: &Site, look: &Postgres, table: &str) -> (Take, i64) {
-    let restore = LogicalRestore::new("pgherd_take_", look, &site.live, &|_| Ok(()));
-    let mut take = Take::prepare(&restore, typed(&Value::Null), table, Some("shop")).await.unwrap();
-    let rows = take.apply(&restore).await.unwrap_or_else(|error| panic!("{table}: {error}"));
+pub(super) async fn take(site: &Site, look: &Postgres, table: &str) -> (TakePlan, i64) {
+    let (mut runner, link) = connect(&site.live, look).await.unwrap();
+    let (copy, database) = (link.access.clone(), Some("shop".to_owned()));
+    let request = Request::Take { copy, table: table.to_owned(), database, app_database: "app".to_owned() };
+    let take = runner.ask(&request, &ignore).await.unwrap();
+    let rows = runner.proceed(true, &ignore).await.unwrap_or_else(|error| panic!("{table}: {error}"));
     (take, rows)
 }
 

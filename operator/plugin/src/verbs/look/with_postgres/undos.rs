@@ -190,7 +190,7 @@ async fn slow_hundreds_of_tables_fit_into_one_transaction() {
     site.live.dump().assert_same(&before, "300 tables");
 }
 
-/// The rows are larger than the limit, and the measured process also searches the WAL.
+/// The rows are larger than the limit, and it is for the runner and this process together, which also searches the WAL.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 #[ignore = "slow"]
@@ -202,9 +202,13 @@ async fn slow_a_million_rows_are_undone_within_128_mib() {
     let scene = site.stage("DELETE FROM big; VACUUM big").await;
     let began = std::time::Instant::now();
     scene.undo().await.unwrap();
-    let status = std::fs::read_to_string("/proc/self/status").unwrap();
-    let peak_kib: u64 = status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap().parse().unwrap();
-    println!("The undo took {:?}, and the process had at most {peak_kib} KiB.", began.elapsed());
+    let (took, of_runner) = (began.elapsed(), site.live.sockets.join("runner-status"));
+    let read_peak = |path: &std::path::Path| -> Option<u64> {
+        std::fs::read_to_string(path).ok()?.split_once("VmHWM:")?.1.split_whitespace().next()?.parse().ok()
+    };
+    pgherd_test_kit::wait_until("the runner has ended", async || read_peak(&of_runner).is_some()).await;
+    let peak_kib = read_peak(&of_runner).unwrap() + read_peak("/proc/self/status".as_ref()).unwrap();
+    println!("The undo took {took:?}, and the two processes had at most {peak_kib} KiB.");
     assert!(peak_kib <= 128 << 10, "{peak_kib} KiB");
     assert_eq!(site.live.run("SELECT count(*) FROM big WHERE note = repeat(md5(id::text), 5)").await, "1000000");
 }

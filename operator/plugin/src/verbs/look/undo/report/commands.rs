@@ -1,11 +1,14 @@
 //! The commands that go on from an undo, and the neighbours that they include.
 
+use pgherd_loader::{
+    accident::{Accident, neighbours::Group},
+    entry_id::EntrySpan,
+};
+
 use super::build_list;
 use crate::{
     cli::{Inclusion, Look},
-    entry_id::EntrySpan,
     session::Session,
-    verbs::look::{accident::Accident, neighbours::Group},
 };
 
 pub(super) struct Commands<'a> {
