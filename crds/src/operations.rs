@@ -83,7 +83,7 @@ impl Transition<'_> {
 
 /// The agents report these operations themselves, each with its own id.
 fn is_run_by_plugin(kind: &OperationKind) -> bool {
-    matches!(kind, OperationKind::Undo | OperationKind::DatabaseRestore | OperationKind::Other(_))
+    kind.is_run() || matches!(kind, OperationKind::Other(_))
 }
 
 /// A record without an id of its own continues the open operation of its kind.

@@ -12,7 +12,7 @@ use crate::{Reason, consent::Offer};
 pub struct Operation {
     /// It stays the same from the beginning of the operation to its end.
     pub id: String,
-    /// `Switchover`, `Rollout`, `Rebuild`, `Restore`, `DatabaseRestore`, `Undo`, `Upgrade`, `Migration` or `CaReplacement`.
+    /// `Switchover`, `Rollout`, `Rebuild`, `Restore`, `DatabaseRestore`, `Undo`, `Take`, `Upgrade`, `Migration` or `CaReplacement`.
     pub kind: OperationKind,
     /// What the operation replaces or reads: the old primary, the old data directory, the old major version, or the source.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -67,6 +67,14 @@ impl Blocker {
             commands: lines.collect(),
             consent: Offer::list_in(text).next().map(|offer| offer.to_string()),
         }
+    }
+}
+
+impl OperationKind {
+    /// The plugin starts it in a pod, whose agent reports it.
+    #[must_use]
+    pub fn is_run(&self) -> bool {
+        matches!(self, Self::Undo | Self::Take | Self::DatabaseRestore)
     }
 }
 

@@ -119,7 +119,7 @@ words! {
     /// How a standby with both an archive and a server gets its WAL.
     StandbyWay: Stream | Archive;
     /// What an operation does.
-    OperationKind: Switchover | Rollout | Rebuild | Restore | DatabaseRestore | Undo | Upgrade | Migration | CaReplacement;
+    OperationKind: Switchover | Rollout | Rebuild | Restore | DatabaseRestore | Undo | Take | Upgrade | Migration | CaReplacement;
 }
 
 impl RestorePhase {

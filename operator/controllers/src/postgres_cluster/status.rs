@@ -23,6 +23,7 @@ mod overrides;
 mod place;
 pub mod recovery;
 pub mod restore;
+mod runs;
 pub mod sample;
 mod schedules;
 mod scripts;
@@ -112,8 +113,8 @@ pub fn build_status(input: StatusInput<'_>) -> PostgresClusterStatus {
         migration: input.migration.cloned(),
         scripts: scripts::build_scripts(&input),
         requests: requests(&input),
-        // The writer brings the list up to date.
-        operations: published.operations.clone(),
+        // The writer brings the rest of the list up to date.
+        operations: runs::add_runs(&input),
         election: failovers::build_election(&input, is_blocked),
         earlier_failovers: failovers::earlier_failovers(&input, last_failover.as_ref()),
         last_failover,

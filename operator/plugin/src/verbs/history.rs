@@ -63,9 +63,12 @@ fn list_entries(cluster: &Cluster) -> Vec<Entry> {
     let of_moves =
         moves.filter_map(|(it, json)| new(it.at.time()?, "migration", migration::describe_move(it), json.clone()));
     let undos = list_undos(cluster).into_iter().rev();
+    let announced = Vec::from_iter(undos.clone().map(|json| json.text("run").to_owned()));
     let of_undos = undos.filter_map(|json| new(json.time("at")?, "undo", json.text("message").to_owned(), json));
-    // The record of the new primary says more about a switchover that has completed.
-    let is_listed = |it: &Operation| it.kind != OperationKind::Switchover || it.phase != OperationPhase::Completed;
+    // The record of the new primary says more about a switchover that has completed, and the annotation about an undo.
+    let is_listed = |it: &Operation| {
+        (it.kind != OperationKind::Switchover || it.phase != OperationPhase::Completed) && !announced.contains(&it.id)
+    };
     let of_operations =
         operations::list(cluster).into_iter().filter(is_listed).filter_map(|it| build_entry(cluster, it));
     let mut entries = Vec::from_iter(of_failovers.chain(of_moves).chain(of_undos).chain(of_operations));
