@@ -186,7 +186,7 @@ pub fn run(cli: Cli) -> Result<ExitCode, Box<dyn Error>> {
         Command::Pooler => Ok(pgherd_agent::features::pooler::run()),
         Command::PoolerVersion => Ok(pgherd_agent::features::pooler::version::run()),
         Command::Relay { primary, pooler } => Ok(pgherd_agent::features::relay::run(&primary, &pooler)),
-        Command::CompareMigration { schemas } => Ok(pgherd_agent::features::migration::compare::run(schemas)?),
+        Command::CompareMigration { schemas } => Ok(pgherd_agent::features::migration::compare(schemas)?),
         Command::Run => pgherd_agent::features::runner::run(&Layout::pod()),
         Command::LoadDatabase { name } => {
             pgherd_agent::features::runner::load_database(&Layout::pod(), name.as_deref())

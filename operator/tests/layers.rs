@@ -1,4 +1,4 @@
-//! The folders of the agent and of the controllers import each other in one direction only.
+//! The crates, and the folders of the agent and of the controllers, import each other in one direction only.
 
 use std::{
     collections::BTreeSet,
@@ -56,6 +56,22 @@ fn find_violations(root: &str, name: &str, forbidden: &[&str]) -> io::Result<Vec
 fn imports_are_found_in_lists_and_in_code_but_not_in_comments() {
     let source = "//! [`crate::doc`]\nuse crate::{a::{b, c}, d,\n e::F};\nfn g() { crate::h::i(j, k); }";
     assert_eq!(Vec::from_iter(find_imports(source)), ["a", "d", "e", "h"]);
+}
+
+#[test]
+fn each_crate_depends_only_on_those_above_it_in_the_table_of_the_architecture() {
+    let page = fs::read_to_string("../docs/developers/architecture.md").unwrap();
+    let named = page.lines().filter_map(|line| Some(line.strip_prefix("| `operator/")?.split_once('`')?.0));
+    let order: Vec<_> = named.filter(|folder| *folder != "src").collect();
+    let folders = fs::read_dir(".").unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let crates: BTreeSet<_> = folders.filter(|folder| Path::new(folder).join("Cargo.toml").is_file()).collect();
+    assert_eq!(BTreeSet::from_iter(order.iter().map(ToString::to_string)), crates, "the table must name every crate");
+    for (index, name) in order.iter().enumerate() {
+        let manifest = fs::read_to_string(format!("{name}/Cargo.toml")).unwrap();
+        let used = manifest.split("[dev-dependencies]").next().unwrap();
+        let wrong = order[index + 1..].iter().find(|later| used.contains(&format!("\npgherd-{later}")));
+        assert_eq!(wrong, None, "{name} depends on a crate below it");
+    }
 }
 
 #[test]

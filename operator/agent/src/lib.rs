@@ -17,7 +17,7 @@
 //! | [`observe`] | Samples, health checks, slowness and metrics. |
 //! | [`leadership`] | What lets a primary go on: renewals, the failsafe, and the admission of clients. |
 //! | [`decide`] | The next step, as a pure function. |
-//! | [`features`] | Scripts, migrations, major upgrades, the pooler, the relay, the memory guard and cache warming. |
+//! | [`features`] | Scripts, the calls of the migration, major upgrades, the pooler, the relay, the memory guard and cache warming. |
 //! | [`steps`] | Carries out one step, such as a bootstrap, a seal, a promotion or a rejoin. |
 //! | [`api`] | Answers the operator, the other instances and the kubelet. |
 //! | [`process`] | The supervisor, the start of all tasks, and the control loop. |

@@ -17,7 +17,7 @@ use pgherd_core::{
         quote::quote_identifier,
         roles::{
             Access, Lack, MIGRATION_ROLE, RoleProblem, RolesReport, RolesRequest, WantedRole, is_superuser,
-            render_drop_owned, tenants::Belonging, why_not_ordinary, why_reserved,
+            render_drop_owned, render_is_powerful, tenants::Belonging, why_not_ordinary, why_reserved,
         },
     },
 };
@@ -27,7 +27,7 @@ use crate::{
     postgres::{
         declared_databases::change_record,
         requirement::Requirement,
-        roles::{has_role, put_role, render_is_powerful},
+        roles::{has_role, put_role},
         sort_order::list_databases,
         sql::{Session, SqlError},
         verifier::is_hash,

@@ -49,7 +49,7 @@ use crate::{
         upload::barrier::{BarrierError, pass_archive_barrier},
     },
     base::{causes::describe_chain, clock::wall_time},
-    features::{migration::migrate_or_explain, scripts, upgrade, warming},
+    features::{migration::migrate, scripts, upgrade, warming},
     leadership::failsafe::give::give_failsafe_ack,
     lease::failsafe_acks::FailsafeAckError,
     network::{
@@ -327,7 +327,7 @@ async fn post_migration(
     Json(request): Json<MigrationRequest>,
 ) -> Result<Json<MigrationReport>, Refusal> {
     check_operator(&client)?;
-    let report = migrate_or_explain(&agent, request).await.map_err(|error| {
+    let report = agent.migrator.await_or_explain(migrate(&agent, request)).await.map_err(|error| {
         let code = if error.needs_user() { StatusCode::CONFLICT } else { StatusCode::SERVICE_UNAVAILABLE };
         Refusal(code, describe_chain(&error))
     })?;

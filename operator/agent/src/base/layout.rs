@@ -7,6 +7,7 @@ use std::{
 };
 
 use pgherd_core::agent_api::{AGENT_PORT, PROBE_PORT, paths};
+use pgherd_sessions::sql::OwnServer;
 
 /// The name of [`Layout::kept_wal`].
 pub const KEPT_WAL: &str = "pgherd.unarchived";
@@ -169,6 +170,12 @@ impl Layout {
             Peers::Dns => (host, AGENT_PORT),
             Peers::Fixed(known) => known.get(&format!("{pod}/agent")).cloned().unwrap_or((host, AGENT_PORT)),
         }
+    }
+}
+
+impl From<&Layout> for OwnServer {
+    fn from(layout: &Layout) -> Self {
+        Self { pgdata: layout.pgdata.clone(), socket_dir: layout.socket_dir.clone(), port: layout.postgres_port }
     }
 }
 

@@ -4,7 +4,6 @@ pub(crate) mod allocator;
 pub mod clock;
 pub mod end_signals;
 pub mod file_work;
-pub(crate) mod findings;
 pub mod identity;
 pub mod inquiry;
 pub mod layout;

@@ -3,19 +3,21 @@
 
 use std::{collections::BTreeMap, fs, io, path::Path};
 
-use pgherd_core::cluster::standby::plain_rules::list_plain_rules;
-use pgherd_core::postgres::{
-    conf_file::merge_conf,
-    fitting::fit_defaults,
-    hba::{Admitted, render_hba},
-    inherited::{INHERITED, OWN_HEADER, inherit},
-    quote::quote_identifier,
-    source::{Known, find_lost_entries, find_lost_settings, select_changed, select_users_part},
+use pgherd_core::{
+    cluster::standby::plain_rules::list_plain_rules,
+    moving::findings::tell,
+    postgres::{
+        conf_file::merge_conf,
+        fitting::fit_defaults,
+        hba::{Admitted, render_hba},
+        inherited::{INHERITED, OWN_HEADER, inherit},
+        quote::quote_identifier,
+        source::{Known, find_lost_entries, find_lost_settings, select_changed, select_users_part},
+    },
 };
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    base::findings::tell,
     postgres::{
         access::{Closed, observe_closed},
         config::observe_major,

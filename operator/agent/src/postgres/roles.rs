@@ -6,10 +6,9 @@ use std::{fs, io, path::PathBuf};
 use pgherd_core::{
     agent_api::{InstanceConfig, POOLER_ROLE, REPLICATION_ROLE},
     postgres::{
-        quote::quote_literal,
         roles::{
-            OWN_ROLES, RoleAttributes, WantedDatabase, WantedRole, databases::Declarer, is_reserved_database,
-            is_superuser, render_role, why_reserved,
+            RoleAttributes, WantedDatabase, WantedRole, databases::Declarer, is_reserved_database, is_superuser,
+            render_role, why_reserved,
         },
         session_settings::settings_of_role,
     },
@@ -275,15 +274,4 @@ async fn find_changes(session: &Session, role: &WantedRole, stored: &Row) -> Res
 /// Whether there is a role of this name.
 pub(crate) async fn has_role(session: &Session, name: &str) -> Result<bool, SqlError> {
     Ok(!session.query("SELECT 1 FROM pg_roles WHERE rolname = $1", &[&name]).await?.is_empty())
-}
-
-/// The condition in SQL that `role`, an expression, has special rights or is a member of a role that has. The owner of the session's database is
-/// always in `pg_database_owner`, which gives nothing.
-pub(crate) fn render_is_powerful(role: &str) -> String {
-    format!(
-        "EXISTS (SELECT FROM pg_roles power WHERE (power.rolsuper OR power.rolcreaterole OR power.rolcreatedb OR power.rolreplication \
-         OR power.rolbypassrls OR power.rolname ~ '^pg_' AND power.rolname <> 'pg_database_owner' OR power.rolname IN ({})) \
-         AND pg_has_role({role}, power.oid, 'MEMBER'))",
-        OWN_ROLES.map(quote_literal).join(", ")
-    )
 }

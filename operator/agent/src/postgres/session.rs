@@ -42,7 +42,7 @@ const FILL_SEGMENT: &str = "WITH segment AS (SELECT setting::int8 AS bytes FROM 
 const DROP_UNUSED: &str =
     "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1::text AND NOT active";
 /// From PostgreSQL 17 on there are failover slots.
-pub(crate) const KNOWS_FAILOVER: &str = "SELECT current_setting('server_version_num')::int4 >= 170000";
+const KNOWS_FAILOVER: &str = "SELECT current_setting('server_version_num')::int4 >= 170000";
 
 pub(super) struct OwnSession {
     pub(super) session: Session,

@@ -75,12 +75,6 @@ pub fn postmaster(pgdata: &Path) -> Option<Pid> {
     (pid > 1 && is_postgres(pid)).then_some(Pid::from_raw(pid))
 }
 
-/// Whether `postmaster.pid` says that the server admits no session yet.
-pub(super) fn is_starting(pgdata: &Path) -> bool {
-    const STATE_LINE: usize = 7;
-    fs::read_to_string(pgdata.join("postmaster.pid")).is_ok_and(|text| text.lines().nth(STATE_LINE) == Some("starting"))
-}
-
 /// A zombie is no process any more: it holds nothing and only waits to be reaped.
 fn is_postgres(pid: i32) -> bool {
     read_state(pid).is_some_and(|state| !['Z', 'X'].contains(&state))

@@ -18,6 +18,7 @@ use pgherd_core::{
     cluster::register::{MemberId, Position, Term},
     postgres::content::Content,
 };
+use pgherd_migration::Migrator;
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, Sleep, sleep},
@@ -86,10 +87,7 @@ pub struct Agent {
     pub upgrade_failure: tokio::sync::Mutex<Option<(Term, String)>>,
     /// The folders of [`crate::volume::orphans`] that have to stay. To find that out again would read their WAL at every turn.
     pub kept_orphans: tokio::sync::Mutex<BTreeSet<PathBuf>>,
-    /// Held while databases move between this and another server.
-    pub migrating: tokio::sync::Mutex<super::migration::MigrationMemory>,
-    /// The long step of a migration that is running, for people.
-    pub migration_activity: watch::Sender<Option<String>>,
+    pub migrator: Migrator,
     /// The fingerprint of the certificates that are in use. Empty until that is known.
     pub certificates: watch::Sender<String>,
     /// What an instance of a standby cluster knows of the source's archive.
@@ -146,8 +144,7 @@ impl Agent {
             scripts: ScriptRunner::default(),
             upgrade_failure: tokio::sync::Mutex::default(),
             kept_orphans: tokio::sync::Mutex::default(),
-            migrating: tokio::sync::Mutex::default(),
-            migration_activity: watch::Sender::new(None),
+            migrator: Migrator::default(),
             certificates: watch::Sender::default(),
             source_link: SourceLink::default(),
             source_stream: SourceStream::default(),

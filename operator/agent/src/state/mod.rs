@@ -7,7 +7,6 @@ pub(crate) mod calm;
 pub mod error;
 pub(crate) mod housekeeping;
 pub mod load;
-pub mod migration;
 pub mod script_runner;
 pub mod server;
 pub mod settings;

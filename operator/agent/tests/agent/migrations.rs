@@ -16,7 +16,7 @@ mod writers;
 use std::{fs, process::Command, time::Duration};
 
 use pgherd_agent::{
-    features::migration::{MigrationError, migrate},
+    features::migration::migrate,
     lease::store::MemoryRegister,
     postgres::{binaries::Binaries, sql::Session},
 };
@@ -24,6 +24,7 @@ use pgherd_core::{
     agent_api::{MigrationGoal, MigrationOptions, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess},
     cluster::register::{Register, VoterSet},
 };
+use pgherd_migration::MigrationError;
 use pgherd_test_kit::wait_while;
 use tokio::time::{Instant, sleep};
 

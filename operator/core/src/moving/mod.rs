@@ -3,5 +3,6 @@
 pub mod databases;
 pub mod definitions;
 pub mod facts;
+pub mod findings;
 pub mod hosted;
 pub mod ssl_mode;

@@ -6,14 +6,12 @@ use pgherd_core::postgres::{
     roles::{
         RolesReport, WantedDatabase, WantedRole,
         record::{AccessRecord, Level},
+        render_is_powerful,
     },
 };
 
 use super::{Refusal, Sessions, record::Stored};
-use crate::postgres::{
-    roles::render_is_powerful,
-    sql::{Session, SqlError},
-};
+use crate::postgres::sql::{Session, SqlError};
 
 /// The role is a superuser, or can become one.
 const REACHES_SUPERUSER: &str = "SELECT FROM pg_roles WHERE pg_has_role($1::name, oid, 'MEMBER') \

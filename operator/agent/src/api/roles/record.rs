@@ -8,13 +8,13 @@ use pgherd_core::{
     postgres::roles::{
         OWN_ROLES, WantedRole, is_superuser,
         record::{AccessRecord, Level, RecordAuthor, Right, RoleRecord},
+        render_is_powerful,
     },
 };
 use tokio_postgres::Row;
 
 use crate::postgres::{
     role_settings::{CLUSTER_RECORDS, SETTINGS, read_setting, write_setting},
-    roles::render_is_powerful,
     sql::{Session, SqlError},
 };
 

@@ -24,7 +24,7 @@ use super::{
     commit_wait::CommitWait,
     log::LogWatch,
     session::OwnSession,
-    sql::{SUPERUSER, SqlError},
+    sql::{SUPERUSER, SqlError, is_starting},
     stray,
 };
 use crate::base::{clock::Boottime, layout::Layout};
@@ -62,7 +62,7 @@ impl LockoutWatch {
     /// Why the server admits no session now. For a server that answers, this reads no file.
     fn observe(&self) -> Option<Lockout> {
         let is_overdue = Boottime::now().since(self.log.recovery().consistent_at?) >= OPEN_TIMEOUT;
-        if is_overdue && !self.has_opened.load(Ordering::SeqCst) && stray::is_starting(&self.layout.pgdata) {
+        if is_overdue && !self.has_opened.load(Ordering::SeqCst) && is_starting(&self.layout.pgdata) {
             return Some(Lockout::Subtransactions);
         }
         if !self.has_timed_out.load(Ordering::SeqCst) {

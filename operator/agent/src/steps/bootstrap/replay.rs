@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use pgherd_core::{agent_api::Phase, postgres::segment::Segment};
+use pgherd_migration::clear_restored;
 use tokio::time::sleep;
 
 use super::outcome::PlannedWal;
 use crate::{
     base::causes::describe_chain,
-    features::{migration::clear_restored, scripts::copy::mask_copy},
+    features::scripts::copy::mask_copy,
     leadership::admission::indexes::prepare_indexes,
     observe::differences::{SourceFiles, find_differences, find_half_dropped},
     postgres::{
@@ -183,7 +184,7 @@ async fn finish(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Resu
 pub(crate) async fn look_after(agent: &Agent, source: &SourceFiles, kind: RecoveryKind) -> Result<Recovered, SqlError> {
     let is_new = ensure_own_database(&agent.layout).await?;
     prepare_indexes(agent, Occasion::NewData, agent.timeouts.new_data_indexes).await;
-    let mut followed = [clear_restored(agent).await?, find_half_dropped(agent).await?].concat();
+    let mut followed = [clear_restored(&(&agent.layout).into()).await?, find_half_dropped(agent).await?].concat();
     followed.extend(is_new.then(|| "the database postgres was missing, so pgherd created it".to_owned()));
     if kind == RecoveryKind::Resume {
         followed.extend(warn_of_subscriptions(&agent.layout).await?);

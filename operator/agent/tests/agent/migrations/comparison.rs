@@ -1,7 +1,7 @@
 //! The comparison finds real differences, and no others, while clients write.
 
-use pgherd_agent::features::migration::compare::{compare, compare_schemas};
 use pgherd_core::postgres::comparison::{ComparisonLine, TableVerdict};
+use pgherd_migration::compare::{compare, compare_schemas};
 
 use super::*;
 
@@ -17,7 +17,8 @@ pub(super) async fn list_tables(own: &Server, verdicts: &[TableVerdict]) -> Vec<
         }
         Ok(())
     };
-    compare(&own.instance.agent.layout, note).await.unwrap();
+    let layout = &own.instance.agent.layout;
+    compare(&layout.into(), &layout.run, note).await.unwrap();
     tables
 }
 
@@ -32,7 +33,8 @@ pub(super) async fn list_objects(own: &Server) -> Vec<String> {
         }
         Ok(())
     };
-    compare_schemas(&own.instance.agent.layout, note).await.unwrap();
+    let layout = &own.instance.agent.layout;
+    compare_schemas(&layout.into(), &layout.run, note).await.unwrap();
     found
 }
 

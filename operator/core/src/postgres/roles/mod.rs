@@ -7,12 +7,13 @@ pub mod tenants;
 
 use serde::{Deserialize, Serialize};
 
+use super::quote::quote_literal;
+use crate::agent_api::{METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
+
 pub use statements::{
     render_database, render_database_settings, render_drop_owned, render_extension, render_membership, render_role,
     render_schema,
 };
-
-use crate::agent_api::{METRICS_ROLE, POOLER_ROLE, REPLICATION_ROLE};
 
 /// The bootstrap superuser. Over the network it is let in only where that is asked for.
 pub const SUPERUSER: &str = "postgres";
@@ -264,4 +265,16 @@ pub fn is_superuser(name: &str) -> bool {
 #[must_use]
 pub fn is_reserved_database(name: &str) -> bool {
     name.is_empty() || RESERVED_DATABASES.contains(&name)
+}
+
+/// The condition in SQL that `role`, an expression, has special rights or is a member of a role that has. The owner of the session's database is
+/// always in `pg_database_owner`, which gives nothing.
+#[must_use]
+pub fn render_is_powerful(role: &str) -> String {
+    format!(
+        "EXISTS (SELECT FROM pg_roles power WHERE (power.rolsuper OR power.rolcreaterole OR power.rolcreatedb OR power.rolreplication \
+         OR power.rolbypassrls OR power.rolname ~ '^pg_' AND power.rolname <> 'pg_database_owner' OR power.rolname IN ({})) \
+         AND pg_has_role({role}, power.oid, 'MEMBER'))",
+        OWN_ROLES.map(quote_literal).join(", ")
+    )
 }

@@ -10,6 +10,7 @@ use std::{collections::BTreeSet, time::Duration};
 
 use pgherd_core::{
     agent_api::Phase,
+    moving::findings::tell,
     postgres::quote::{quote_identifier, quote_literal},
 };
 use tokio::time::sleep;
@@ -17,7 +18,7 @@ use tokio::time::sleep;
 use self::{database::Database, files::RelationFiles};
 use super::login::list_databases;
 use crate::{
-    base::{findings::tell, layout::Layout},
+    base::layout::Layout,
     postgres::{
         binaries::Binaries,
         config::Role,

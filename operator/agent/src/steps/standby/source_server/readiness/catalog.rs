@@ -1,11 +1,14 @@
 //! The findings in the catalogs: sort orders, locales, extensions, passwords, and what WAL does not carry.
 
-use pgherd_core::{agent_api::Readiness, message::render_command};
+use pgherd_core::{
+    agent_api::Readiness,
+    message::render_command,
+    moving::{facts, findings::tell},
+};
 use tokio_postgres::error::SqlState;
 
 use super::{super::clients::PASSWORDS, TIMEOUT};
 use crate::{
-    base::findings::tell,
     postgres::{
         access::explain_refusal,
         roles::read_app_credentials,
@@ -15,7 +18,6 @@ use crate::{
     },
     state::agent::Agent,
 };
-use pgherd_core::moving::facts;
 
 /// Each query lists the names for its sentence.
 const DIFFERENCES: [(&str, &str); 3] = [

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use pgherd_core::moving::findings::tell;
+
 use crate::{
-    base::findings::tell,
     postgres::config::observe_major,
     state::{agent::Agent, error::StepError},
     volume::folders::list_names,
