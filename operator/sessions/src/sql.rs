@@ -13,7 +13,7 @@ use pgherd_backup::replication::settings::observe_superuser;
 use pgherd_core::postgres::session_settings::{HIDDEN, render_statements};
 use tokio::{sync::OnceCell, task::JoinHandle, time::timeout};
 use tokio_postgres::{
-    Client, NoTls, Row, Socket, Statement,
+    Client, NoTls, Row, SimpleQueryMessage, Socket, Statement,
     error::{DbError, SqlState},
     tls::MakeTlsConnect,
     types::ToSql,
@@ -240,6 +240,18 @@ impl Session {
     /// The first column of each row, which must be a text.
     pub async fn list(&self, query: &str) -> Result<Vec<String>, SqlError> {
         Ok(self.query(query, &[]).await?.iter().map(|row| row.get(0)).collect())
+    }
+
+    /// The same for several queries, which are sent together.
+    pub async fn list_all(&self, queries: &str) -> Result<Vec<String>, SqlError> {
+        let answer =
+            timeout(self.time_limit, self.client.simple_query(queries)).await.map_err(|_| SqlError::Timeout)?;
+        let messages = answer.map_err(|source| SqlError::Statement { statement: beginning(queries), source })?;
+        let read = |message: &SimpleQueryMessage| match message {
+            SimpleQueryMessage::Row(row) => row.get(0).map(String::from),
+            _ => None,
+        };
+        Ok(messages.iter().filter_map(read).collect())
     }
 
     /// Runs a query whose rows need not fit into memory. It has no time limit.

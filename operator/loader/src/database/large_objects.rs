@@ -1,4 +1,4 @@
-//! Creates the large objects with their numbers, owners, grants and comments. Their contents are the rows of `pg_largeobject`.
+//! Creates the large objects with their numbers, owners, grants, comments and labels. Their contents are the rows of `pg_largeobject`.
 
 use std::hash::{DefaultHasher, Hasher};
 
@@ -6,7 +6,10 @@ use super::{
     load::{Load, Side},
     sessions::Session,
 };
-use crate::LoadError;
+use crate::{
+    LoadError,
+    schema::contents::{LARGE_OBJECTS, NEXT_LARGE_OBJECTS},
+};
 
 /// Returns a digest of all that it has created.
 pub(super) async fn copy_large_objects(load: &Load<'_>) -> Result<u64, LoadError> {
@@ -21,10 +24,13 @@ pub(super) async fn read_all(load: &Load<'_>, side: Side, into: Option<&Session>
     let size = i64::try_from(load.shares().count_batch(0)).unwrap_or(1);
     loop {
         load.await_turn().await;
-        let rows = from.query(include_str!("large_objects.sql"), &[&last, &size]).await?;
-        let Some(row) = rows.last() else { return Ok(hasher.finish()) };
-        last = row.get(0);
-        let statements: String = rows.iter().map(|row| row.get::<_, &str>(1)).collect();
+        let page = from.query(NEXT_LARGE_OBJECTS, &[&last, &size]).await?;
+        let Some(end) = page.first().and_then(|row| row.get::<_, Option<u32>>(1)) else { return Ok(hasher.finish()) };
+        let query =
+            format!("SELECT format('SELECT lo_create(%s);', oid) || properties FROM ({LARGE_OBJECTS}) it ORDER BY oid");
+        let rows = from.query(&query, &[&last, &end, &"", &""]).await?;
+        last = end;
+        let statements: String = rows.iter().map(|row| row.get::<_, &str>(0)).collect();
         hasher.write(statements.as_bytes());
         if let Some(into) = into {
             into.execute(&statements).await?;

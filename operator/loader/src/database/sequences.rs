@@ -1,9 +1,7 @@
 //! Copies the positions of sequences.
 
-use pgherd_core::postgres::quote::quote_literal;
-
 use super::load::{Load, Side};
-use crate::LoadError;
+use crate::{LoadError, schema::contents::render_positions};
 
 /// Returns the statements with which it has set them.
 pub(super) async fn copy_all(load: &Load<'_>, sequences: &[String]) -> Result<Vec<String>, LoadError> {
@@ -15,15 +13,8 @@ pub(super) async fn copy_all(load: &Load<'_>, sequences: &[String]) -> Result<Ve
     Ok(statements)
 }
 
-/// The position of each sequence, as the statement that sets it. A recovery can leave an unlogged sequence without a position.
+/// The position of each sequence, as the statement that sets it.
 pub(super) async fn read_all(load: &Load<'_>, side: Side, sequences: &[String]) -> Result<Vec<String>, LoadError> {
-    let ask = |name: &String| {
-        format!(
-            "SELECT format('SELECT setval(%L, %s, %L);', {}, last_value, is_called) FROM {name};",
-            quote_literal(name)
-        )
-    };
-    let read =
-        async |batch: &[String]| load.open_reader(side).await?.list(&batch.iter().map(ask).collect::<String>()).await;
+    let read = async |batch: &[String]| load.open_reader(side).await?.list(&render_positions(batch)).await;
     load.share_out(sequences.chunks(load.shares().count_batch(0)), read).await
 }

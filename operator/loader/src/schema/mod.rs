@@ -7,6 +7,7 @@
 //! PostgreSQL evaluates parts of an expression while it creates an object. So each definition that can have one runs as the object's
 //! owner, in the sandbox of `sandbox.sql`. An owner is lent the rights that it needs for that, and loses them right afterwards.
 
+pub mod contents;
 mod definition;
 mod encoding;
 mod facts;

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::pause::Terms;
 use crate::{
     MigrationError, TIMEOUT,
-    final_sync::sequences::{self, Values},
+    final_sync::sequences::{self, Positions},
     follow::{follower_writes, suspension},
     preflight::writers::refuse_clients,
     proof,
@@ -32,8 +32,8 @@ const BARRIERS: usize = 10;
 /// What the pause needs.
 pub(super) struct Prepared {
     pub(super) links: Vec<Link>,
-    /// The values that the follower has, for each database.
-    pub(super) sequences: Vec<Values>,
+    /// The positions that the follower has, for each database.
+    pub(super) sequences: Vec<Positions>,
 }
 
 pub(super) async fn prepare(pair: Pair<'_>, terms: &Terms<'_>) -> Result<Prepared, MigrationError> {

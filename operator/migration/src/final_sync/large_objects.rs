@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use pgherd_loader::schema::contents::{LARGE_OBJECTS, NEXT_LARGE_OBJECTS};
 use pgherd_sessions::sql::{Session, SqlError};
 
 use crate::servers::link::Link;
@@ -9,10 +10,12 @@ use crate::servers::link::Link;
 const PART_BYTES: i32 = 1 << 20;
 /// Each object that a transaction changes takes a place in PostgreSQL's table of locks.
 const PER_PAGE: i64 = 200;
-const PAGE: &str =
-    "SELECT count(*), max(oid) FROM (SELECT oid FROM pg_largeobject_metadata WHERE oid > $1 ORDER BY oid LIMIT $2) it";
+/// A hash of the content of the large object `it.oid`. $5 says how many bytes are read at once.
+const HASH: &str = "WITH RECURSIVE parts (number, size, hash) AS (SELECT 0::int8, $5::int4, ''::bytea \
+      UNION ALL SELECT number + 1, length(bytes), sha256(hash || sha256(bytes)) FROM parts, lo_get(it.oid, number * $5, $5) bytes WHERE size = $5 \
+    ) SELECT hash FROM parts ORDER BY number DESC LIMIT 1";
 
-/// The hash of each object's content, and the statements that set its owner, grants and comment.
+/// The hash of each object's content, and the statements that set its properties.
 type Page = BTreeMap<u32, (Vec<u8>, String)>;
 
 /// What is done with a difference.
@@ -44,7 +47,7 @@ pub(crate) async fn walk(link: &Link, purpose: Purpose) -> Result<bool, SqlError
 }
 
 async fn find_page_end(session: &Session, after: u32) -> Result<Option<u32>, SqlError> {
-    let row = session.one(PAGE, &[&after, &PER_PAGE]).await?;
+    let row = session.one(NEXT_LARGE_OBJECTS, &[&after, &PER_PAGE]).await?;
     // A page that is not full takes all the rest.
     Ok(row.get::<_, Option<u32>>(1).map(|last| if row.get::<_, i64>(0) < PER_PAGE { u32::MAX } else { last }))
 }
@@ -54,7 +57,8 @@ async fn describe(
     [after, last]: [u32; 2],
     [role, new_name]: [&String; 2],
 ) -> Result<Page, SqlError> {
-    let rows = session.query(include_str!("large_objects.sql"), &[&after, &last, role, new_name, &PART_BYTES]).await?;
+    let query = format!("SELECT oid, ({HASH}), properties FROM ({LARGE_OBJECTS}) it");
+    let rows = session.query(&query, &[&after, &last, role, new_name, &PART_BYTES]).await?;
     Ok(rows.iter().map(|row| (row.get(0), (row.get(1), row.get(2)))).collect())
 }
 

@@ -1,23 +1,20 @@
-//! Copies the values of sequences. No statement names more than a few of them, because PostgreSQL's planner and its table of locks
-//! can't hold thousands.
+//! Copies the positions of sequences.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
-use futures::future::try_join_all;
+use pgherd_loader::schema::contents::render_positions;
 use pgherd_sessions::sql::{Session, SqlError};
 
 use super::numbers;
 
-const PER_STATEMENT: usize = 50;
-/// So many statements are sent before their answers are read.
-const IN_FLIGHT: usize = 20;
+/// PostgreSQL's table of locks can't hold thousands of sequences.
+const PER_TRANSACTION: usize = 500;
 /// That of an extension is skipped if it stays behind, or if the login can't read it.
 const ALL: &str = "SELECT format('%I.%I', nspname, relname) FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
     WHERE relkind = 'S' AND relpersistence <> 't' AND NOT current_setting('pgherd.left_out_schemas')::jsonb ? nspname::text \
     AND NOT EXISTS (SELECT FROM pg_depend d JOIN pg_extension e ON e.oid = refobjid \
       WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e' AND (current_setting('pgherd.left_out_extensions')::jsonb ? extname::text \
         OR NOT (has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(n.oid, 'USAGE'))))";
-const SET: &str = "SELECT count(setval(name::regclass, value, is_called)) FROM unnest($1::text[], $2::int8[], $3::bool[]) it (name, value, is_called)";
 /// Each column that gets its values from a sequence, or can name a large object: the owner of its table, the query for its last value, the
 /// statement that moves the sequence behind the value `$1`, and the column's name.
 const NUMBERED: &str = "WITH fed (sequence, relation, number) AS ( \
@@ -32,39 +29,26 @@ const NUMBERED: &str = "WITH fed (sequence, relation, number) AS ( \
     WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= 16384 AND attnum > 0 AND relnamespace <> 'pgherd_migration'::regnamespace \
       AND CASE WHEN seqrelid IS NULL THEN 'oid'::regtype IN (t.oid, typbasetype) ELSE typcategory = 'N' END";
 
-/// The last value of each sequence, and whether that was given out.
-pub(crate) type Values = BTreeMap<String, (i64, bool)>;
+/// The position of each sequence, as the statement that sets it.
+pub(crate) type Positions = BTreeSet<String>;
 
-pub(crate) async fn read(session: &Session) -> Result<Values, SqlError> {
-    let (names, mut values) = (session.list(ALL).await?, Values::new());
-    for group in names.chunks(PER_STATEMENT * IN_FLIGHT) {
-        let mut questions = Vec::new();
-        for batch in group.chunks(PER_STATEMENT) {
-            questions.push(read_batch(session, batch));
-        }
-        values.extend(try_join_all(questions).await?.into_iter().flatten());
+pub(crate) async fn read(session: &Session) -> Result<Positions, SqlError> {
+    let questions = Vec::from_iter(session.list(ALL).await?.chunks(PER_TRANSACTION).map(render_positions));
+    let mut positions = Positions::new();
+    for question in questions {
+        positions.extend(session.list_all(&question).await?);
     }
-    Ok(values)
+    Ok(positions)
 }
 
-async fn read_batch(session: &Session, names: &[String]) -> Result<Values, SqlError> {
-    let parts = Vec::from_iter(
-        names.iter().enumerate().map(|(index, name)| format!("SELECT {index}, last_value, is_called FROM {name}")),
-    );
-    let rows = session.query(&(parts.join(" UNION ALL ") + " ORDER BY 1"), &[]).await?;
-    Ok(names.iter().cloned().zip(rows.iter().map(|row| (row.get(1), row.get(2)))).collect())
-}
-
-/// Sets each sequence whose value on the leader is not the `known` one. Returns the leader's values.
-pub(crate) async fn copy(leader: &Session, follower: &Session, known: &Values) -> Result<Values, SqlError> {
-    let values = read(leader).await?;
-    let changed = Vec::from_iter(values.iter().filter(|(name, value)| known.get(*name) != Some(*value)));
-    for batch in changed.chunks(PER_STATEMENT * 10) {
-        let names = Vec::from_iter(batch.iter().map(|(name, _)| name.as_str()));
-        let (numbers, are_called): (Vec<i64>, Vec<bool>) = batch.iter().map(|(_, value)| **value).unzip();
-        follower.query(SET, &[&names, &numbers, &are_called]).await?;
+/// Sets each sequence whose position on the leader is not the `known` one. Returns the leader's positions.
+pub(crate) async fn copy(leader: &Session, follower: &Session, known: &Positions) -> Result<Positions, SqlError> {
+    let positions = read(leader).await?;
+    let changed = Vec::from_iter(positions.difference(known).cloned());
+    for batch in changed.chunks(PER_TRANSACTION) {
+        follower.execute(&batch.concat()).await?;
     }
-    Ok(values)
+    Ok(positions)
 }
 
 /// For a database of this cluster that opens without the source's last values. Moves its sequences and its counter of OIDs behind the

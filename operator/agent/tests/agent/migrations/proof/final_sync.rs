@@ -37,6 +37,16 @@ async fn large_objects_and_rows_without_wal_come_along_and_go_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_large_object_does_not_move_without_its_security_label() {
+    let mut it = Migration::begin(Login::Superuser, "SELECT lo_from_bytea(40000, 'secret')").await;
+    // PostgreSQL's packages have no label provider that works without SELinux.
+    it.there("INSERT INTO pg_seclabel VALUES (40000, 'pg_largeobject'::regclass, 0, 'vault', 'classified')").await;
+    assert_eq!(comparison::list_objects(&it.own).await, ["large objects (different)"]);
+    it.assert_stays("security label provider \"vault\" is not loaded").await;
+    it.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_takes_too_long_blocks_the_move_until_the_user_accepts_the_pause_or_leaves_it_out() {
     // Each server computes another value, so each dry run has to copy the table.
     let slow = "CREATE FUNCTION slowly(int) RETURNS text IMMUTABLE LANGUAGE sql AS $$ SELECT current_setting('port') FROM pg_sleep($1) $$; \
