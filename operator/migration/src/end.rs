@@ -14,10 +14,10 @@ use crate::{
     cutover::failback::drop_login,
     final_sync::sequences::pass_rows,
     follow::follower_writes::explain_lock,
-    hosted::grants::render_reopening,
     incomplete,
     servers::{
         access::Access,
+        kind::ServerKind,
         leader::{Answering, Leader, find_leader, identify},
         objects::{PublicationStage, clear, observe_source_name, observe_stage},
         side::{Side, last_limit, render_limits},
@@ -54,8 +54,8 @@ pub(super) async fn end(
         theirs.open().await?;
     }
     // The record of a hosted source's grants is dropped below, so the status and the log keep it.
-    let reopening = match theirs.as_ref().filter(|theirs| theirs.is_hosted) {
-        Some(theirs) => Some(render_reopening(theirs).await?).filter(|statements| !statements.is_empty()),
+    let reopening = match &theirs {
+        Some(theirs) => theirs.kind.render_reopening(theirs).await?,
         None => None,
     };
     let closed =
@@ -177,7 +177,7 @@ pub(super) async fn find_begun(server: &OwnServer) -> Result<Side, MigrationErro
             databases.push((name, session));
         }
     }
-    Ok(Side { admin, databases, is_hosted: false })
+    Ok(Side { admin, databases, kind: ServerKind::SelfManaged })
 }
 
 /// Whether this cluster takes the writes; where the other server can't say, or each takes some, whether it lets clients in.

@@ -117,7 +117,7 @@ fn round_lag(bytes: i64) -> i64 {
 
 async fn observe_watch(pair: Pair<'_>) -> Result<MigrationWatch, SqlError> {
     let follower_writes = follower_writes::describe_writes(pair.follower(), pair.we_lead).await?;
-    let is_kept = pair.theirs.is_hosted && !pair.we_lead;
+    let is_kept = pair.theirs.kind.has_vendor() && !pair.we_lead;
     let source_wal_bytes = if is_kept { Some(slots::observe_kept_wal(pair.theirs, pair.ours).await?) } else { None };
     Ok(MigrationWatch { follower_writes, source_wal_bytes })
 }

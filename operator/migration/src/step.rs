@@ -120,7 +120,7 @@ async fn find_loss(pair: Pair<'_>, journal: &mut Journal) -> Result<Option<Strin
         return Ok(journal.lost.clone());
     }
     // After a final move, this cluster has made no slots.
-    if pair.we_lead && pair.theirs.is_hosted && !pair.theirs.follows().await? {
+    if pair.we_lead && !pair.theirs.kind.follows_as_superuser() && !pair.theirs.follows().await? {
         return Ok(Some("the move was final".to_owned()));
     }
     let lost = if pair.we_lead { LOST_HERE } else { LOST_THERE }.to_owned();
@@ -165,7 +165,7 @@ async fn do_without_stream(
 /// What is still to come, for people; once all tables are here they get what only a server itself can make.
 async fn look_after_copy(pair: Pair<'_>, job: &mut Option<Job<()>>) -> Result<Option<String>, MigrationError> {
     let (copied, all) = failures::count_copied(pair.ours).await?;
-    if copied < all && pair.theirs.is_hosted {
+    if copied < all && pair.theirs.kind.has_vendor() {
         let percent = slots::observe_percent(pair.theirs, pair.ours).await?;
         return Ok(Some(format!("{copied} of {all} tables are copied, and about {percent}% of the data")));
     } else if copied < all {

@@ -15,7 +15,7 @@ use pgherd_sessions::sql::{SUPERUSER, Session, SqlError};
 use crate::{
     Instance,
     hosted::{former_role::MARK, grants::IS_OPEN},
-    servers::version::observe_major,
+    servers::{kind::ServerKind, version::observe_major},
 };
 
 /// In place of `pg_parameter_acl` before PostgreSQL 15.
@@ -32,7 +32,7 @@ pub(crate) fn is_of_vendor(role: &str) -> bool {
 /// How the source's names and rights become those of this cluster.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Translation<'a> {
-    pub(crate) is_hosted: bool,
+    pub(crate) kind: ServerKind,
     pub(crate) postgres_database: Option<&'a str>,
     pub(crate) postgres_role: Option<&'a str>,
     /// pgherd has chosen the name in `postgres_role`.
@@ -128,7 +128,7 @@ impl Properties {
             ours: own.into_iter().map(|property| (property.what.clone(), property)).collect(),
             withheld: Vec::new(),
         };
-        if translation.is_hosted {
+        if translation.kind.has_vendor() {
             let closed = format!("SELECT datname::text FROM pg_database WHERE NOT {IS_OPEN}");
             let rename =
                 |name: String| translation.postgres_database.filter(|_| name == "postgres").map_or(name, str::to_owned);
@@ -268,7 +268,7 @@ async fn observe_server(
     let parameter_acl = if observe_major(session).await? >= 15 { "pg_parameter_acl" } else { NO_PARAMETER_ACL };
     let query = include_str!("properties.sql")
         .replace(":is_powerful", &render_is_powerful("g.oid"))
-        .replace(":roles", if translation.is_hosted { "pg_roles" } else { "pg_authid" })
+        .replace(":roles", translation.kind.role_catalog())
         .replace(":parameter_acl", parameter_acl);
     // The planner overrates the rows of functions, and compiling takes longer than running.
     session.execute("SET jit = off").await?;

@@ -7,13 +7,13 @@ use pgherd_core::postgres::roles::{Access, OWN_ROLES, WantedRole};
 use pgherd_sessions::sql::{SUPERUSER, Session, SqlError};
 use tokio_postgres::Row;
 
-use crate::servers::{plan::Plan, records};
+use crate::servers::{kind::ServerKind, plan::Plan, records};
 
 /// Whether it has revoked anything. The sessions are in one `database` on both servers, and the source must be open.
 pub(crate) async fn follow(plan: &Plan<'_>, [theirs, ours]: [&Session; 2], database: &str) -> Result<bool, SqlError> {
     let postgres_role = plan.former_role.as_deref().unwrap_or(SUPERUSER);
     let present: BTreeSet<String> =
-        observe(theirs, postgres_role, plan.source.is_hosted()).await?.iter().map(|row| row.get(0)).collect();
+        observe(theirs, postgres_role, plan.source.kind()).await?.iter().map(|row| row.get(0)).collect();
     if !records::exists(ours, "granted").await? {
         ours.execute("CREATE TABLE pgherd_migration.granted (what text NOT NULL); ALTER TABLE pgherd_migration.granted REPLICA IDENTITY FULL").await?;
     }
@@ -21,7 +21,7 @@ pub(crate) async fn follow(plan: &Plan<'_>, [theirs, ours]: [&Session; 2], datab
     let (gone, new) = (Vec::from_iter(seen.difference(&present)), Vec::from_iter(present.difference(&seen)));
     let mut has_revoked = false;
     if !gone.is_empty() {
-        for right in observe(ours, SUPERUSER, false).await? {
+        for right in observe(ours, SUPERUSER, ServerKind::SelfManaged).await? {
             let what: String = right.get(0);
             if gone.binary_search(&&what).is_ok()
                 && !plan.declared.role(right.get(1)).is_some_and(|role| declares(role, database, right.get(2)))
@@ -39,8 +39,8 @@ pub(crate) async fn follow(plan: &Plan<'_>, [theirs, ours]: [&Session; 2], datab
     Ok(has_revoked)
 }
 
-async fn observe(session: &Session, postgres_role: &str, is_hosted: bool) -> Result<Vec<Row>, SqlError> {
-    let query = include_str!("revoked.sql").replace(":roles", if is_hosted { "pg_roles" } else { "pg_authid" });
+async fn observe(session: &Session, postgres_role: &str, kind: ServerKind) -> Result<Vec<Row>, SqlError> {
+    let query = include_str!("revoked.sql").replace(":roles", kind.role_catalog());
     session.execute("SET jit = off").await?;
     session.query(&query, &[&postgres_role, &OWN_ROLES.as_slice()]).await
 }

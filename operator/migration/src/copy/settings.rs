@@ -13,21 +13,9 @@ use pgherd_sessions::sql::{Session, SqlError};
 
 use crate::{
     TIMEOUT, connect_here,
-    servers::{plan::Plan, records},
+    servers::{kind::ServerKind, plan::Plan, records},
 };
 
-/// The server's own settings that change what a statement does, and those of extensions and applications. Where this session, its role or its
-/// database hides the server's value, the files tell it.
-const SETTINGS: &str = "WITH files AS (SELECT DISTINCT ON (1) lower(name) AS name, setting FROM pg_file_settings WHERE error IS NULL ORDER BY 1, seqno DESC) \
-    SELECT lower(s.name), coalesce(CASE WHEN source IN ('command line', 'environment variable') THEN reset_val END, f.setting, boot_val, '') \
-    FROM pg_settings s LEFT JOIN files f ON f.name = lower(s.name) \
-    WHERE category ~ '^(Client Connection Defaults / (Statement|Locale)|Version and Platform)' AND context <> 'internal' \
-    AND s.name !~ '^(vacuum_|lc_messages$|client_encoding$)' \
-    UNION ALL SELECT name, setting FROM files WHERE name ~ '[.]'";
-
-/// The same for a login that can't read the files. It leaves out what this session or its role has set.
-const HOSTED_SETTINGS: &str = "SELECT lower(name), reset_val FROM pg_settings WHERE source NOT IN ('client', 'user', 'database user') AND context <> 'internal' \
-    AND category ~ '^(Client Connection Defaults / (Statement|Locale)|Version and Platform)' AND name !~ '^(vacuum_|lc_messages$|client_encoding$)'";
 /// The settings that the session's database has for all roles.
 const OF_DATABASE: &str = "SELECT lower(split_part(entry, '=', 1)) FROM pg_db_role_setting, unnest(setconfig) entry \
     WHERE setrole = 0 AND setdatabase IN (0, (SELECT oid FROM pg_database WHERE datname = current_database()))";
@@ -41,7 +29,7 @@ pub(crate) async fn copy(plan: &Plan<'_>, database: &Moving) -> Result<Vec<Strin
         plan.source.connect(&database.there, TIMEOUT),
         connect_here(plan.server, &database.here, TIMEOUT)
     )?;
-    let (there, here) = (observe(&theirs, plan.source.is_hosted()).await?, observe(&ours, false).await?);
+    let (there, here) = (observe(&theirs, plan.source.kind()).await?, observe(&ours, ServerKind::SelfManaged).await?);
     let (of_source, of_own, copied) =
         (theirs.list(OF_DATABASE).await?, ours.list(OF_DATABASE).await?, list_copied(&ours).await?);
     let (alter, mut failed) = (format!("ALTER DATABASE {}", quote_identifier(&database.here)), Vec::new());
@@ -89,8 +77,8 @@ pub(crate) async fn list_copied(own: &Session) -> Result<BTreeMap<String, String
 }
 
 /// The server's own values. The session must not have changed any of them.
-pub(crate) async fn observe(session: &Session, is_hosted: bool) -> Result<BTreeMap<String, String>, SqlError> {
-    let rows = session.query(if is_hosted { HOSTED_SETTINGS } else { SETTINGS }, &[]).await?;
+pub(crate) async fn observe(session: &Session, kind: ServerKind) -> Result<BTreeMap<String, String>, SqlError> {
+    let rows = session.query(kind.settings_query(), &[]).await?;
     Ok(rows.iter().map(|row| (row.get(0), row.get(1))).collect())
 }
 

@@ -41,7 +41,7 @@ impl FailbackLogin {
         let password = own.get_password().ok_or(AccessError::Lacks("password"))?;
         let hosts = plan.options().failback.clone().map_or_else(|| list_hosts(&own), |address| vec![address]);
         let is_plain = own.get_ssl_mode() == SslMode::Disable;
-        Ok(if plan.source.is_hosted() {
+        Ok(if !plan.source.kind().follows_as_superuser() {
             let password = hex::encode(Sha256::digest([FAILBACK_ROLE.as_bytes(), password].concat()));
             Self { hosts, user: FAILBACK_ROLE.to_owned(), password, login: Login::Ordinary, is_plain }
         } else {
@@ -105,7 +105,7 @@ impl FailbackLogin {
 
 /// Whether the source is to follow this cluster after the cutover.
 pub(crate) fn is_wanted(plan: &Plan<'_>) -> bool {
-    !plan.source.is_hosted() || plan.options().failback.is_some()
+    plan.source.kind().follows_as_superuser() || plan.options().failback.is_some()
 }
 
 /// A sentence if there would be no failback. It is for the time in which this cluster follows.

@@ -95,12 +95,8 @@ async fn record_limits(from: &Side, to: &Side) -> Result<(), SqlError> {
     for ((_, leader), (_, follower)) in from.databases.iter().zip(&to.databases) {
         let limit: i32 =
             leader.one("SELECT datconnlimit FROM pg_database WHERE datname = current_database()", &[]).await?.get(0);
-        for (side, session) in [(from, leader), (to, follower)] {
-            if !side.is_hosted {
-                suspension::execute_quietly(session, &format!("COMMENT ON TABLE pgherd_migration.mark IS '{limit}'"))
-                    .await?;
-            }
-        }
+        from.kind.record_limit(leader, limit).await?;
+        to.kind.record_limit(follower, limit).await?;
     }
     Ok(())
 }

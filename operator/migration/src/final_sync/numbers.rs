@@ -20,7 +20,7 @@ const RESERVE: &str = "SELECT count(lo_create(number)) FROM unnest($1::oid[]) nu
 
 /// `are_left_out` says that the large objects stay behind. Only a superuser can move the counter.
 pub(super) async fn pass_leader(link: &Link, are_left_out: bool) -> Result<(), SqlError> {
-    if link.is_follower_hosted || !link.leader.one(USES_OIDS, &[]).await?.get::<_, bool>(0) {
+    if !link.follower_kind.can_advance_oids() || !link.leader.one(USES_OIDS, &[]).await?.get::<_, bool>(0) {
         return Ok(());
     }
     link.leader.execute("BEGIN").await?;

@@ -30,7 +30,7 @@ pub(super) async fn copy(link: &Link, tables: [&Table<'_>; 2], ending: &str) -> 
         return Ok(());
     }
     let layout = follower.session.one(LAYOUT, &[&follower.quote()]).await?;
-    if link.is_follower_hosted && layout.get::<_, bool>(2) {
+    if !link.follower_kind.can_skip_triggers() && layout.get::<_, bool>(2) {
         return Err(MigrationError::Refused(
             "it has triggers or foreign keys, which the login can't turn off".to_owned(),
         ));

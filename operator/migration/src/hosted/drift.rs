@@ -53,9 +53,8 @@ pub(crate) async fn check(pair: Pair<'_>) -> Result<(Findings, Checked<'_>), Sql
     let reader = make_reader(plan, [&theirs.admin, &ours.admin]).await?;
     let (mut found, mut outlines) = (Findings::default(), Vec::new());
     for ((name, source), (_, own)) in theirs.databases.iter().zip(&ours.databases) {
-        // A hosted service may skip event triggers for its own roles.
         let has_guard = is_guarded(source).await?;
-        if !has_guard || theirs.is_hosted {
+        if !has_guard || !theirs.kind.is_guard_complete() {
             outlines.push((name.as_str(), source, reader.read_source(source, Depth::Outline).await?));
         }
         let [there, here] = reader.read_both([source, own], Depth::Full).await?;

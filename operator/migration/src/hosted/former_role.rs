@@ -15,7 +15,7 @@ const ROLES: &str = "SELECT rolname::text FROM pg_roles";
 
 /// None if the source's role keeps its name, or does not exist. The sessions are with the source and with this cluster.
 pub(crate) async fn find(source: &Access, [theirs, ours]: [&Session; 2]) -> Result<Option<String>, SqlError> {
-    if !source.is_hosted() {
+    if !source.kind().has_vendor() {
         return Ok(None);
     }
     let there = theirs.list(ROLES).await?;

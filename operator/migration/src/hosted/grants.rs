@@ -71,11 +71,6 @@ pub(crate) async fn close(source: &Side) -> Result<(), SqlError> {
     source.admin.execute(&statements).await
 }
 
-/// Opens all databases in one transaction.
-pub(crate) async fn open(source: &Side) -> Result<(), SqlError> {
-    source.admin.execute(&render_reopening(source).await?).await
-}
-
 /// The statements that restore the grants of the closed databases.
 pub(crate) async fn render_reopening(source: &Side) -> Result<String, SqlError> {
     let mut statements = Vec::new();

@@ -1,4 +1,4 @@
-//! What differs if the migration's login is no superuser on the source, as on a hosted service.
+//! What differs if the migration's login is no superuser on the source, as on a hosted service. [`crate::servers::kind`] says when it applies.
 
 pub(super) mod drift;
 pub(super) mod dump;

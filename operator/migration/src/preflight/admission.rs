@@ -35,7 +35,7 @@ pub(crate) async fn inspect(plan: &Plan<'_>, sides: [&Side; 2], moment: Moment) 
     // A role that is declared here is meant to work, if only with a new password.
     let declared = Vec::from_iter(left_out.iter().filter(|it| plan.declared.role(&it.here).is_some()).cloned());
     found.extend(check(plan, sides, &declared).await?.describe(Severity::Remark));
-    if theirs.is_hosted {
+    if !theirs.kind.shows_passwords() {
         let unseen = passwords::list_unseen(plan, sides, &needed).await?;
         found.name(Severity::Remark, "these roles lack their passwords here too, but were not seen in use", &unseen);
     }
@@ -54,12 +54,12 @@ async fn check(plan: &Plan<'_>, sides: [&Side; 2], clients: &[Client]) -> Result
 /// What the migration's own login lacks for the move.
 async fn check_login(plan: &Plan<'_>, theirs: &Side, moment: Moment) -> Result<Findings, MigrationError> {
     let mut blockers = Vec::new();
-    if theirs.is_hosted && moment == Moment::BeforeMove {
+    if theirs.kind.needs_grants() && moment == Moment::BeforeMove {
         // A right may have been revoked since the copy, and without `pg_monitor` no client would be seen.
         let rights = Rights::observe(&theirs.admin, &theirs.names()).await?;
         blockers.extend(rights.describe(plan, &theirs.admin).await?);
     }
-    if theirs.is_hosted && plan.options().failback.is_some() {
+    if theirs.kind.needs_grants() && plan.options().failback.is_some() {
         for (name, session) in &theirs.databases {
             blockers.extend(rights::find_foreign_owners(session, name).await?);
         }

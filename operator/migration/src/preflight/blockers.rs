@@ -59,7 +59,7 @@ pub(crate) async fn refuse_blockers(plan: &Plan<'_>, waiting: &[&Moving]) -> Res
     let mut blockers = list_of_servers(plan, &admin, &ours).await?;
     blockers.extend(list_of_options(plan, [&admin, &ours]).await?);
     let names: Vec<&str> = waiting.iter().map(|database| database.there.as_str()).collect();
-    let mut rights = if source.is_hosted() { Some(Rights::observe(&admin, &names).await?) } else { None };
+    let mut rights = if source.kind().needs_grants() { Some(Rights::observe(&admin, &names).await?) } else { None };
     let mut against_failback = Vec::new();
     for Moving { there, here } in waiting {
         if exists(&ours, here).await? && has_own_tables(&connect_here(server, here, COPY_TIMEOUT).await?).await? {
@@ -119,7 +119,7 @@ async fn list_of_login(
 /// The fields that can't have their effect on this source.
 async fn list_of_options(plan: &Plan<'_>, admins: [&Session; 2]) -> Result<Vec<String>, SqlError> {
     let options = plan.options();
-    if plan.source.is_hosted() {
+    if plan.source.kind().has_vendor() {
         let Some(name) = &options.postgres_role else { return Ok(Vec::new()) };
         return Ok(Vec::from_iter(former_role::find_blocker(name, admins).await?));
     }
@@ -140,7 +140,7 @@ async fn list_of_servers(plan: &Plan<'_>, theirs: &Session, ours: &Session) -> R
             "the other server has the newer PostgreSQL {their_major}: create this cluster with that spec.version"
         ));
     }
-    let of_source = match plan.source.is_hosted() {
+    let of_source = match plan.source.kind().has_vendor() {
         true => format!(
             "turn on logical replication in the service's settings. If it has none, only a dump can work {}",
             dump::advise(plan)

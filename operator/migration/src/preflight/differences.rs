@@ -15,6 +15,7 @@ use crate::{
     },
     cutover::failback,
     servers::{
+        kind::ServerKind,
         plan::Plan,
         side::Side,
         statements::{IS_EXTENSION_LEFT_OUT, IS_LEFT_OUT, TABLES},
@@ -52,7 +53,7 @@ pub(crate) async fn compare_schemas(
     for ((name, source), own) in theirs.databases.iter().zip(ours.sessions()) {
         let [mut there, here] = reader.read_both([source, own], Depth::Outline).await?;
         // Another sentence names those of a hosted source.
-        there.retain(|object, _| !(theirs.is_hosted && object.starts_with("event trigger ")));
+        there.retain(|object, _| !(theirs.kind.has_vendor() && object.starts_with("event trigger ")));
         are_equal &= there == here;
         tell(&mut found, &format!("the schema of the database {name} differs"), &describe_unequal(&there, &here));
         let what = format!(
@@ -64,13 +65,13 @@ pub(crate) async fn compare_schemas(
     Ok((found, are_equal))
 }
 
-async fn list_uncopied(source: &Session, is_hosted: bool) -> Result<Vec<String>, SqlError> {
+async fn list_uncopied(source: &Session, kind: ServerKind) -> Result<Vec<String>, SqlError> {
     let query = LEFT_BEHIND
         .replace(":subscriptions", facts::SUBSCRIPTIONS)
         .replace(":extensions", facts::EXTENSIONS)
         .replace(":is_extension_left_out", IS_EXTENSION_LEFT_OUT)
         .replace(":is_left_out", IS_LEFT_OUT);
-    Ok(source.query(&query, &[&is_hosted]).await?.iter().map(|row| row.get(0)).collect())
+    Ok(source.query(&query, &[&kind.has_vendor()]).await?.iter().map(|row| row.get(0)).collect())
 }
 
 /// The differences in settings, roles and what is not copied.
@@ -80,12 +81,12 @@ pub(crate) async fn compare_servers(
     ours: &Side,
 ) -> Result<Vec<String>, MigrationError> {
     let (mut found, declared) = (Vec::new(), &plan.declared);
-    let (mut here, mut copied) = (settings::observe(&ours.admin, false).await?, BTreeMap::new());
+    let (mut here, mut copied) = (settings::observe(&ours.admin, ours.kind).await?, BTreeMap::new());
     for (_, session) in &ours.databases {
         copied.extend(settings::list_copied(session).await?);
     }
     here.extend(copied.clone());
-    let settings = name_settings(&settings::observe(&theirs.admin, theirs.is_hosted).await?, &here);
+    let settings = name_settings(&settings::observe(&theirs.admin, theirs.kind).await?, &here);
     tell(
         &mut found,
         "the other server has other settings (set what you need in spec.postgresql.parameters)",
@@ -109,11 +110,7 @@ pub(crate) async fn compare_servers(
     let mut owners = BTreeSet::new();
     for (name, session) in &theirs.databases {
         owners.extend(session.list(TABLE_OWNERS).await?);
-        tell(
-            &mut found,
-            &format!("not copied from the database {name}"),
-            &list_uncopied(session, theirs.is_hosted).await?,
-        );
+        tell(&mut found, &format!("not copied from the database {name}"), &list_uncopied(session, theirs.kind).await?);
     }
     for (name, session) in &ours.databases {
         let what = format!(
@@ -128,7 +125,7 @@ pub(crate) async fn compare_servers(
         let what = "while a server before PostgreSQL 16 follows, it runs triggers and checks of these owners of tables as superuser";
         tell(&mut found, what, &Vec::from_iter(owners));
     }
-    if is_before_16 && !theirs.is_hosted && observe_major(&ours.admin).await? >= 16 {
+    if is_before_16 && !theirs.kind.has_vendor() && observe_major(&ours.admin).await? >= 16 {
         let what =
             "from PostgreSQL 16 on, these roles with CREATEROLE can only change roles that they have WITH ADMIN OPTION";
         tell(&mut found, what, &theirs.admin.list(ROLE_MAKERS).await?);

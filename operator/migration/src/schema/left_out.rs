@@ -2,12 +2,15 @@
 
 use pgherd_loader::schema::{Encoding, Object, Plan};
 
-use crate::{follow::guard::TRIGGERS, servers::statements::NAME};
+use crate::{
+    follow::guard::TRIGGERS,
+    servers::{kind::ServerKind, statements::NAME},
+};
 
 pub(super) struct LeftOut {
     /// The extensions that stay behind.
     pub(super) extensions: Vec<String>,
-    pub(super) is_hosted: bool,
+    pub(super) source: ServerKind,
 }
 
 impl LeftOut {
@@ -33,10 +36,10 @@ impl LeftOut {
         match object.kind.as_str() {
             "EXTENSION" => self.extensions.contains(&object.name),
             // Only a superuser can own an event trigger here, and it would run the customer's code in our superuser's sessions.
-            "EVENT TRIGGER" => self.is_hosted || TRIGGERS.contains(&object.name.as_str()),
+            "EVENT TRIGGER" => self.source.has_vendor() || TRIGGERS.contains(&object.name.as_str()),
             "PUBLICATION" => object.name.starts_with(NAME),
             // Grants on PostgreSQL's own functions are a vendor's special rights.
-            "ACL" => self.is_hosted && object.schema == "pg_catalog",
+            "ACL" => self.source.has_vendor() && object.schema == "pg_catalog",
             _ => false,
         }
     }

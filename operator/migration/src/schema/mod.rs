@@ -54,7 +54,7 @@ pub(super) async fn copy_schema(
     let objects = dump(plan, &database.there, &encoding).await?;
     let facts: Facts = encoding.parse_answer(theirs.one(&Encoding::render_question(FACTS), &[]).await?.get(0))?;
     let extensions = theirs.list(&format!("SELECT name FROM ({EXTENSIONS}) it WHERE {IS_EXTENSION_LEFT_OUT}")).await?;
-    let left_out = LeftOut { extensions, is_hosted: plan.source.is_hosted() };
+    let left_out = LeftOut { extensions, source: plan.source.kind() };
     let order = schema::Plan::new(&objects, &facts);
     let build = |stage: CreationStage| {
         let due = objects.iter().filter(|object| object.stage == stage && !left_out.skips(object, &order));

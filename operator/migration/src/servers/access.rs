@@ -25,7 +25,10 @@ use tokio_postgres::{
 };
 use tokio_postgres_rustls::MakeRustlsConnect;
 
-use super::statements::{LEFT_OUT_EXTENSIONS, LEFT_OUT_SCHEMAS, NAME};
+use super::{
+    kind::ServerKind,
+    statements::{LEFT_OUT_EXTENSIONS, LEFT_OUT_SCHEMAS, NAME},
+};
 use crate::MigrationError;
 
 const REMEMBERED: &str = "access.json";
@@ -107,9 +110,8 @@ impl Access {
         Ok(self)
     }
 
-    /// The login is no superuser, as on a hosted service.
-    pub(crate) fn is_hosted(&self) -> bool {
-        self.login == Login::Ordinary
+    pub(crate) fn kind(&self) -> ServerKind {
+        if self.login == Login::Ordinary { ServerKind::Hosted } else { ServerKind::SelfManaged }
     }
 
     /// A session for questions about the whole server.
@@ -123,7 +125,7 @@ impl Access {
             (json!(self.options.left_out_schemas).to_string(), json!(self.options.left_out_extensions).to_string());
         let mut settings =
             vec![("default_tablespace", ""), (LEFT_OUT_SCHEMAS, schemas.as_str()), (LEFT_OUT_EXTENSIONS, &extensions)];
-        settings.extend((!self.is_hosted()).then_some(NO_TRIGGERS));
+        settings.extend(self.kind().can_skip_triggers().then_some(NO_TRIGGERS));
         let mut config = self.remote.config.clone();
         config.dbname(database).options(self.login.render_options(&settings));
         self.open_session(&config, time_limit).await

@@ -8,7 +8,7 @@ use pgherd_core::{
 };
 use pgherd_sessions::sql::{OwnServer, SUPERUSER, Session, SqlError};
 
-use super::access::Access;
+use super::{access::Access, kind::ServerKind};
 use crate::connect_here;
 
 /// Reading one table may take this long.
@@ -27,8 +27,7 @@ pub(crate) struct Link {
     pub(crate) leader: Session,
     pub(crate) follower: Session,
     pub(crate) we_lead: bool,
-    /// The login is no superuser on the follower.
-    pub(crate) is_follower_hosted: bool,
+    pub(crate) follower_kind: ServerKind,
     /// The names of one role on the leader and on the follower. All other roles keep their names.
     pub(crate) renamed_role: [String; 2],
     /// The encoding in which rows are hashed and passed on.
@@ -62,7 +61,7 @@ impl Link {
             leader,
             follower,
             we_lead,
-            is_follower_hosted: we_lead && source.is_hosted(),
+            follower_kind: if we_lead { source.kind() } else { ServerKind::SelfManaged },
             renamed_role,
             encoding: if encodings.len() == 1 || encodings.contains(UNCONVERTED) { UNCONVERTED } else { "UTF8" },
         })

@@ -3,6 +3,7 @@
 pub(super) mod access;
 pub(super) mod barrier;
 pub(super) mod journal;
+pub(super) mod kind;
 pub(super) mod leader;
 pub(super) mod link;
 pub(super) mod objects;

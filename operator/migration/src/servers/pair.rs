@@ -6,7 +6,7 @@ use pgherd_core::{agent_api::MigrationPhase, moving::databases::Moving};
 use pgherd_sessions::sql::{Session, SqlError};
 use tokio::time::timeout;
 
-use super::{link::Link, plan::Plan, side::Side};
+use super::{kind::ServerKind, link::Link, plan::Plan, side::Side};
 use crate::{TIMEOUT, connect_here};
 
 /// The default of `maxExtraPauseSeconds`.
@@ -79,6 +79,6 @@ impl<'a> Pair<'a> {
         for Moving { here, .. } in &plan.databases {
             databases.push((here.clone(), connect_here(plan.server, here, TIMEOUT).await?));
         }
-        Ok(Side { admin, databases, is_hosted: false })
+        Ok(Side { admin, databases, kind: ServerKind::SelfManaged })
     }
 }

@@ -6,7 +6,7 @@ use pgherd_core::{
 };
 use pgherd_sessions::sql::{OwnServer, Session, SqlError};
 
-use super::{access::Access, side::Side, statements::DATABASES};
+use super::{access::Access, kind::ServerKind, side::Side, statements::DATABASES};
 use crate::{
     Instance, MigrationError, Migrator, TIMEOUT, connect_here,
     copy::properties::{Declared, Translation},
@@ -40,7 +40,7 @@ impl<'a> Plan<'a> {
         let found: Vec<_> =
             rows.iter().map(|row| SourceDatabase { name: row.get(0), is_out_of_reach: row.get(1) }).collect();
         let new_name = request.options.postgres_database.as_deref();
-        let databases = choose_databases(&found, &request.databases, new_name, source.is_hosted())?;
+        let databases = choose_databases(&found, &request.databases, new_name, source.kind().has_vendor())?;
         let former_role = former_role::find(&source, admins).await?;
         Ok(Self {
             migrator,
@@ -65,7 +65,7 @@ impl<'a> Plan<'a> {
 
     pub(crate) fn translation(&self) -> Translation<'_> {
         Translation {
-            is_hosted: self.source.is_hosted(),
+            kind: self.source.kind(),
             postgres_database: self.options().postgres_database.as_deref(),
             postgres_role: self.former_role.as_deref(),
             marks_role: self.options().postgres_role.is_none(),
@@ -78,7 +78,7 @@ impl<'a> Plan<'a> {
 
     /// The source, and this cluster.
     pub(crate) async fn connect(&self, [their_admin, own_admin]: [Session; 2]) -> Result<[Side; 2], SqlError> {
-        let mut ours = Side { admin: own_admin, databases: Vec::new(), is_hosted: false };
+        let mut ours = Side { admin: own_admin, databases: Vec::new(), kind: ServerKind::SelfManaged };
         for Moving { here, .. } in &self.databases {
             ours.databases.push((here.clone(), connect_here(self.server, here, TIMEOUT).await?));
         }

@@ -5,6 +5,7 @@ use pgherd_sessions::sql::{Session, SqlError};
 
 use super::{
     access::Access,
+    kind::ServerKind,
     objects::{PublicationStage, observe_stage},
     statements::{FOLLOWED, LAST_LIMIT},
     subscription::has_subscription,
@@ -15,7 +16,6 @@ use crate::{
         follower_writes,
         suspension::{Incoming, resume, suspend},
     },
-    hosted::grants,
 };
 
 pub(crate) struct Side {
@@ -23,8 +23,7 @@ pub(crate) struct Side {
     pub(crate) admin: Session,
     /// A session for each database, with its name on this server.
     pub(crate) databases: Vec<(String, Session)>,
-    /// The login is no superuser, so a connection limit would keep it out too. The databases are then closed by their grants.
-    pub(crate) is_hosted: bool,
+    pub(crate) kind: ServerKind,
 }
 
 impl Side {
@@ -32,12 +31,10 @@ impl Side {
         let mut databases = Vec::new();
         for name in names {
             let session = source.connect(&name, TIMEOUT).await?;
-            if source.is_hosted() {
-                grants::renew(&session).await?;
-            }
+            source.kind().renew_record(&session).await?;
             databases.push((name, session));
         }
-        Ok(Self { admin, databases, is_hosted: source.is_hosted() })
+        Ok(Self { admin, databases, kind: source.kind() })
     }
 
     /// The session of each database.
@@ -52,7 +49,7 @@ impl Side {
 
     /// Whether clients are let into all of the databases, or into none. None: into some.
     pub(crate) async fn is_open(&self) -> Result<Option<bool>, SqlError> {
-        let is_open = if self.is_hosted { grants::IS_OPEN } else { "datconnlimit <> 0" };
+        let is_open = self.kind.render_is_open();
         let sql =
             format!("SELECT bool_and({is_open}), bool_or({is_open}) FROM pg_database WHERE datname::text = ANY ($1)");
         let row = self.admin.one(&sql, &[&self.names()]).await?;
@@ -62,11 +59,7 @@ impl Side {
 
     /// Lets nobody in but superusers and the migration's login, in all databases or in none.
     pub(crate) async fn close(&self) -> Result<(), SqlError> {
-        if self.is_hosted {
-            return grants::close(self).await;
-        }
-        let limits = self.databases.iter().map(|(name, _)| (name.as_str(), 0));
-        self.admin.execute(&render_limits(limits)).await
+        self.kind.close(self).await
     }
 
     /// Makes it ready for the changes of the other server. It must be closed.
@@ -89,14 +82,7 @@ impl Side {
     /// Lets clients in, as many as the leader has admitted.
     pub(crate) async fn open(&self) -> Result<(), SqlError> {
         self.resume().await?;
-        if self.is_hosted {
-            return grants::open(self).await;
-        }
-        let mut limits = Vec::new();
-        for (name, session) in &self.databases {
-            limits.push((name.as_str(), last_limit(session).await?));
-        }
-        self.admin.execute(&render_limits(limits.into_iter())).await
+        self.kind.open(self).await
     }
 
     /// Whether it follows the other server in every database.

@@ -61,13 +61,7 @@ pub(crate) type Tables<'a> = BTreeMap<String, Table<'a>>;
 /// Gives each owner of tables a function that runs a query with that owner's rights. The owner can neither call nor change the function,
 /// because it may not use the schema.
 pub(crate) async fn install_readers(side: &Side) -> Result<(), SqlError> {
-    // Unless a superuser gives a function away, its new owner needs CREATE on the schema. It has that only within this transaction.
-    let (lend, take_back) = match side.is_hosted {
-        true => {
-            ("GRANT CREATE ON SCHEMA pgherd_migration TO %2$s;", "REVOKE CREATE ON SCHEMA pgherd_migration FROM %2$s;")
-        }
-        false => ("", ""),
-    };
+    let [lend, take_back] = side.kind.render_loan();
     let body = RUN_QUERY.replace('\'', "''");
     let missing = format!(
         "SELECT format('CREATE FUNCTION {NAME}.run_as_%s(query text) RETURNS SETOF bytea SECURITY DEFINER LANGUAGE plpgsql \

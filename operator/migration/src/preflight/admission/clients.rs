@@ -73,7 +73,7 @@ pub(super) async fn observe(plan: &Plan<'_>, [theirs, ours]: [&Side; 2]) -> Resu
         let known = recall(own).await?;
         let names = Vec::from_iter(known.iter().map(|(name, _)| name));
         let query = format!("{SESSIONS} {IN_USE}");
-        for row in source.query(&query, &[&names, &OWN_ROLES.as_slice(), &theirs.is_hosted]).await? {
+        for row in source.query(&query, &[&names, &OWN_ROLES.as_slice(), &theirs.kind.has_vendor()]).await? {
             let (there, sessions): (String, i64) = (row.get(0), row.get(1));
             let earlier = known.iter().find(|(name, _)| *name == there).map(|(_, habits)| *habits);
             let seen = (sessions > 0).then(|| Habits { is_plain: row.get(2), has_certificate: row.get(3) });

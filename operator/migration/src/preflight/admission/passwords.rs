@@ -43,10 +43,9 @@ pub(super) async fn check(
         // The Secret has changed a moment ago.
         return Ok(Some(Cause::OtherPassword));
     }
-    let original: Option<String> = match theirs.is_hosted {
-        true => None,
-        false => theirs.admin.one("SELECT max(rolpassword) FROM pg_authid WHERE rolname = $1", &[&role]).await?.get(0),
-    };
+    let query = "SELECT max(rolpassword) FROM pg_authid WHERE rolname = $1";
+    let original: Option<String> =
+        if theirs.kind.shows_passwords() { theirs.admin.one(query, &[&role]).await?.get(0) } else { None };
     let is_right = match (original, password) {
         (Some(original), _) if original == stored => true,
         (Some(original), Some(password)) => is_stored_as(&original, role, password),
@@ -54,7 +53,7 @@ pub(super) async fn check(
         // Two verifiers of one password differ by their salt, so only a declaration can vouch for this one.
         (Some(_), None) => plan.declared.role(role).is_some(),
         // The user can't know the password that a vendor's own service has.
-        (None, Some(password)) if theirs.is_hosted && !is_of_vendor(&client.there) => {
+        (None, Some(password)) if !theirs.kind.shows_passwords() && !is_of_vendor(&client.there) => {
             try_on_source(plan, sides, client, stored, password).await?
         }
         (None, _) => true,
