@@ -167,9 +167,10 @@ async fn look_after_copy(pair: Pair<'_>, job: &mut Option<Job<()>>) -> Result<Op
     let (copied, all) = failures::count_copied(pair.ours).await?;
     if copied < all && pair.theirs.kind.has_vendor() {
         let percent = slots::observe_percent(pair.theirs, pair.ours).await?;
-        return Ok(Some(format!("{copied} of {all} tables are copied, and about {percent}% of the data")));
+        return Ok(Some(format!("about {percent}% of the data is copied")));
     } else if copied < all {
-        return Ok(Some(format!("{copied} of {all} tables are copied")));
+        // The report counts the tables, and a second count would be of another moment.
+        return Ok(Some("the initial sync is under way".to_owned()));
     }
     let database = maintenance::maintain(pair, job).await?;
     Ok(database.map(|name| {

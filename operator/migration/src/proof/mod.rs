@@ -73,7 +73,7 @@ pub(super) async fn advance(
         tally.differing.iter().cloned().partition(|(table, _)| awaits_repair(table));
     let progress = (tally.unknown + waiting.len() > 0).then(|| {
         let trouble = trouble.map(|why| format!(" (the last attempt has failed: {why})")).unwrap_or_default();
-        format!("{compared} of {} tables are compared{trouble}", baseline.tables.len())
+        format!("not all tables are compared yet{trouble}")
     });
     let blockers = describe_blockers(&baseline, &differing, &tally.unfit);
     Ok(Standing { blockers, progress, compared, busy: tally.busy, baseline })

@@ -34,6 +34,7 @@ pub(super) fn find_verdict(cluster: &Cluster) -> Option<&'static str> {
     let status = find_running(cluster)?;
     match status.phase {
         MigrationPhase::Leading => None,
+        MigrationPhase::Pending => Some("Its migration is being prepared."),
         _ if !status.phase.is_begun() => Some("Its migration has not begun."),
         _ if !status.obstacles.is_empty() => Some("The writes can't move yet."),
         MigrationPhase::Following if status.message.is_none() => Some("The writes can move."),

@@ -45,7 +45,8 @@ fn the_first_line_fits_each_phase() {
         format!("{follows} Its migration is not ready yet.")
     );
     assert_eq!(first(json!({"phase": "Copying"})), format!("{follows} Its migration is not ready yet."));
-    assert_eq!(first(json!({"phase": "Pending"})), "old takes writes, 2/2 ready. Its migration has not begun.");
+    let schema = json!({"phase": "Pending", "message": "the schema of the database app is being copied"});
+    assert_eq!(first(schema), "old takes writes, 2/2 ready. Its migration is being prepared.");
     for phase in ["Leading", "Completed", "Cancelled"] {
         assert_eq!(first(json!({"phase": phase})), "old takes writes, 2/2 ready. All is well.");
     }

@@ -29,7 +29,7 @@ pub(super) struct Effect {
 pub(super) fn refuse_request(cutover: &CutoverRequest, status: &MigrationStatus) -> Result<()> {
     if !status.phase.is_begun() {
         let why = status.message.given().map(|message| format!(": {message}")).unwrap_or_default();
-        return Err(Error::Refused(format!("the copy has not begun{why}")));
+        return Err(Error::Refused(format!("the initial sync has not begun{why}")));
     }
     if cutover.to == WritesGo::Source && status.phase == MigrationPhase::Leading && status.has_way_back == Some(false) {
         return Err(Error::Refused("the source does not follow this cluster, so the writes can't go back.".to_owned()));
