@@ -14,6 +14,9 @@ const REPEAT_MS: u64 = 600_000;
 /// However many roles a cluster has, each role's Secrets are read whole within this many milliseconds.
 const LONGEST_PAUSE_MS: u64 = 120_000;
 
+/// The end of the message of a role that waits for a migration.
+pub(crate) const AWAITS_MIGRATION: &str = "does not exist until the migration has copied it";
+
 /// What came of declared roles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RolesVerdict {

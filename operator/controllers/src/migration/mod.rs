@@ -99,6 +99,13 @@ async fn reconcile(
     let status = advance(&context, cluster, goal, &known).await?;
     // What has said the same twice will need its time, or somebody's help.
     let is_settled = status.message.is_none() || status == known;
+    if status.phase.is_begun() && !known.phase.is_begun() {
+        // Databases and tables may be new, and lack what declared roles are to have there.
+        context.roles.ask_again(&uid);
+        for role in find_roles(&context, cluster) {
+            context.roles.ask_again(&role.uid().unwrap_or_default());
+        }
+    }
     context.migrations.note(&uid, status.clone());
     if status != known {
         context.stores.changes.tell(cluster.namespace().unwrap_or_default(), cluster.name_any());
@@ -107,13 +114,6 @@ async fn reconcile(
     if status.differences != known.differences && !status.differences.is_empty() {
         let note = format!("see status.migration.differences: {}", status.differences.join(". "));
         context.recorder.publish(&cluster.object_ref(&()), EventType::Warning, "MigrationDiffers", "Migrate", &note);
-    }
-    if status.phase.is_begun() && !known.phase.is_begun() {
-        // Databases and tables may be new, and lack what declared roles are to have there.
-        context.roles.ask_again(&uid);
-        for role in find_roles(&context, cluster) {
-            context.roles.ask_again(&role.uid().unwrap_or_default());
-        }
     }
     if status.phase.is_over() {
         // What fails here is tried again in each cluster's own reconciles.

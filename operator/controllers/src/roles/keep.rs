@@ -9,6 +9,7 @@ use sha2::{Digest, Sha256};
 use super::{
     author::find_author,
     passwords::{Password, PasswordError, Secrets},
+    waits::find_wait,
 };
 use crate::{
     condition::Status,
@@ -141,8 +142,9 @@ pub async fn keep_roles(
     }
     problems.extend(answered);
     // A refusal needs a person now, and so comes before a wait.
-    match problems.iter().find(|problem| is_held(problem)) {
-        Some(held) if problems.iter().all(|problem| is_held(problem) || problem.is_warning()) => waits(&held.message),
+    let wait = |problem: &RoleProblem| find_wait(cluster, problem);
+    match problems.iter().find_map(wait) {
+        Some(why) if problems.iter().all(|problem| wait(problem).is_some() || problem.is_warning()) => waits(&why),
         _ => Ok(RolesVerdict::Done(problems)),
     }
 }
@@ -201,12 +203,8 @@ async fn write_secrets_ahead(secrets: &Secrets<'_>, declared: &[Declared]) -> Re
     Ok(RolesVerdict::OnStandby { message: texts.join("; "), has_secrets })
 }
 
-fn is_held(problem: &RoleProblem) -> bool {
-    problem.lacks == Lack::ExtensionFiles
-}
-
 fn publish_refusals<'a>(context: &Context, cluster: &PostgresCluster, problems: impl Iterator<Item = &'a RoleProblem>) {
-    for problem in problems.filter(|problem| !is_held(problem) && problem.last_declarer.is_none()) {
+    for problem in problems.filter(|problem| find_wait(cluster, problem).is_none() && problem.last_declarer.is_none()) {
         let (about, note) = (cluster.object_ref(&()), format!("{}: {}", problem.role, problem.message));
         context.recorder.publish(&about, EventType::Warning, "RoleRefused", "KeepRoles", &note);
     }

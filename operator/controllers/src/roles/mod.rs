@@ -10,6 +10,7 @@ mod postgres_role;
 pub(crate) mod refusal;
 mod state;
 mod tenants;
+mod waits;
 
 use std::{sync::Arc, time::Duration};
 

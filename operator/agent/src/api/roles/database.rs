@@ -80,7 +80,7 @@ async fn make_database(
     let owner = observe_owner(session, name).await?;
     refuse_foreign_database(session, sessions, role, (name, owner.as_deref())).await?;
     if database.access != Access::Owner {
-        let owner = owner.ok_or_else(|| Refusal::Rule(format!("the database \"{name}\" does not exist yet")))?;
+        let owner = owner.ok_or_else(|| Refusal::Rule(RoleProblem::describe_absent_database(name)))?;
         return let_in(&sessions.open(name).await?, role, (database, &owner), stored, report).await;
     }
     if let Some(owner) = owner.filter(|owner| *owner != role.name) {

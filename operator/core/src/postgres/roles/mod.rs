@@ -89,6 +89,21 @@ pub struct RoleProblem {
 }
 
 impl RoleProblem {
+    /// The message for a role's access to a database that nobody has created.
+    #[must_use]
+    pub fn describe_absent_database(name: &str) -> String {
+        format!("the database \"{name}\" does not exist yet")
+    }
+
+    /// The database, if its absence is the problem. The message tells that, because an agent of 0.12.0 sends nothing else.
+    #[must_use]
+    pub fn find_absent_database(&self) -> Option<&str> {
+        match &self.lacks {
+            Lack::Database(name) if self.message == Self::describe_absent_database(name) => Some(name),
+            _ => None,
+        }
+    }
+
     /// A problem of the role with this name.
     #[must_use]
     pub fn new(role: &str, lacks: Lack, message: impl Into<String>) -> Self {

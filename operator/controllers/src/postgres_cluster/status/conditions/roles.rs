@@ -7,7 +7,10 @@ use pgherd_core::{
 use pgherd_crds::{Reason, v1alpha1::conditions::ROLES_CURRENT};
 
 use super::{Draft, StatusInput, Why};
-use crate::{condition::Status, context::roles::RolesVerdict};
+use crate::{
+    condition::Status,
+    context::roles::{AWAITS_MIGRATION, RolesVerdict},
+};
 
 /// None where the spec has no roles and the application's own is fine.
 pub(super) fn roles_current(input: &StatusInput<'_>) -> Option<Draft> {
@@ -51,6 +54,8 @@ fn describe(problems: &[RoleProblem], missing_secrets: &[String]) -> Draft {
 /// A cluster is not ready before its applications have their roles and Secrets. A suspended one would wait for ever.
 pub(super) fn find_pending(input: &StatusInput<'_>, roles: Option<&Draft>) -> Option<Why> {
     let roles = roles?;
-    let waits = roles.reason == Reason::RolesPending && !input.cluster.suspended;
+    // A migration can take hours to begin, and no application uses its databases before the cutover.
+    let waits =
+        roles.reason == Reason::RolesPending && !input.cluster.suspended && !roles.message.ends_with(AWAITS_MIGRATION);
     (waits || roles.reason == Reason::RoleSecretMissing).then(|| roles.why())
 }
