@@ -13,6 +13,7 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "a name that says everything needs no comment; nobody else uses this crate")]
 
+mod answer;
 pub mod compare;
 mod copy;
 mod cutover;
@@ -34,8 +35,8 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use pgherd_core::{
-    agent_api::{MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest},
-    moving::databases::ChoiceError,
+    agent_api::{MigrationBlocker, MigrationGoal, MigrationPhase, MigrationReport, MigrationRequest},
+    moving::{databases::ChoiceError, findings::summarize},
     postgres::{dump_contents::DumpError, session_settings::NO_TRIGGERS},
 };
 use pgherd_sessions::{
@@ -73,6 +74,9 @@ pub enum MigrationError {
     /// Somebody has to change something.
     #[error("{0}")]
     Refused(String),
+    /// The preflight before the first copy has found these.
+    #[error("{}", summarize(.0).unwrap_or_default())]
+    Blocked(Vec<MigrationBlocker>),
     /// It is tried again.
     #[error("{0}")]
     Waits(String),
@@ -122,7 +126,7 @@ impl Migrator {
         let migrator = self.clone();
         let step = tokio::spawn(async move {
             let mut memory = migrator.memory.lock().await;
-            advance(&migrator, &instance, &request, &mut memory).await
+            answer::fit(advance(&migrator, &instance, &request, &mut memory).await, request.reads_blockers)
         });
         Box::pin(async { step.await.unwrap_or_else(|error| Err(MigrationError::Waits(error.to_string()))) })
     }

@@ -70,14 +70,23 @@ impl Situation {
         let message = Some(sentences.concat().join("; ")).filter(|text| !text.is_empty());
         let mut findings = preflight::inspect(pair, memory).await;
         let known = findings.list(Severity::Blocker);
-        let fresh = self.blockers.list(Severity::Blocker).into_iter().filter(|blocker| !known.contains(blocker));
+        let fresh = self.blockers.list_blockers().into_iter().filter(|blocker| !known.contains(&blocker.message));
         findings.extend(Findings::of(Severity::Blocker, fresh));
         // If one of these fails, the status keeps what it has, and the report still says which server takes the writes.
         let warn = |error: &SqlError| tracing::warn!(%error, "failed to watch the other server");
         let watch = observe_watch(pair).await.inspect_err(warn).ok();
         let outlook = self.observe_outlook(pair, &findings, journal, memory).await.inspect_err(warn).ok();
-        let differences = Some(findings.into_sentences());
-        MigrationReport { is_failing, differences, watch, outlook, missing, ..MigrationReport::brief(phase, message) }
+        let (blockers, differences) =
+            (outlook.is_some().then(|| findings.list_blockers()), Some(findings.into_sentences()));
+        MigrationReport {
+            is_failing,
+            differences,
+            watch,
+            outlook,
+            missing,
+            blockers,
+            ..MigrationReport::brief(phase, message)
+        }
     }
 
     async fn observe_outlook(

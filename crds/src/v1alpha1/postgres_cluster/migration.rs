@@ -166,7 +166,7 @@ pub struct MigrationStatus {
     /// The generation of the spec that the last step has followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// What blocks the cutover to the other server until you act.
+    /// What blocks the first copy or the cutover until you act. In each entry, every line after the first is a command.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub obstacles: Vec<String>,
     /// Why the last move has failed, or why changes were lost. It does not pass by itself.

@@ -43,7 +43,9 @@ async fn databases_move_to_another_version_and_back_while_clients_write() -> Res
         apply(namespace, &manifests::cluster("new", 2, &format!("{spec}{migration}"))).await?;
         let new = Cluster::new(client, namespace, "new");
         let why = new.wait_migration("Refused").await?;
-        claim(why.contains("public.log") && why.contains("REPLICA IDENTITY FULL"), || why.clone())?;
+        claim(why.contains("no primary key") && !why.contains("ALTER"), || why.clone())?;
+        let blockers = new.status().await?.migration.unwrap_or_default().obstacles.concat();
+        claim(blockers.ends_with("\nALTER TABLE public.log REPLICA IDENTITY FULL;"), || blockers.clone())?;
         psql(namespace, &old.primary().await?, "app", "ALTER TABLE log REPLICA IDENTITY FULL").await?;
         new.wait_migration("Following").await?;
         check_final_sync(namespace, &new).await?;
@@ -179,7 +181,10 @@ async fn a_database_comes_from_a_server_without_a_superuser() -> Result<()> {
         let why = new.wait_migration("Refused").await?;
         let plugin = Plugin::with_role(namespace, "edit").await?;
         plugin.expect("explain new", 3, "copy-by-dump.sh new postgres").await?;
-        on_source(why.split_once("run: ").ok_or(why.as_str())?.1).await?;
+        claim(why.contains("lacks rights") && !why.contains("GRANT"), || why.clone())?;
+        let blockers = new.status().await?.migration.unwrap_or_default().obstacles;
+        let rights = blockers.iter().find(|blocker| blocker.contains("lacks rights")).and_then(|blocker| blocker.split_once('\n'));
+        on_source(rights.ok_or("no blocker has the missing rights")?.1).await?;
         // The postmaster inherits this process, and would take its failure for a crash.
         let application = "(psql postgresql://web:web-secret@localhost/postgres -c 'SELECT pg_sleep(3600)'; true) >/dev/null 2>&1 &";
         kubectl(namespace, &["exec", "plain", "--", "sh", "-c", application]).await?;

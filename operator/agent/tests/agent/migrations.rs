@@ -21,7 +21,10 @@ use pgherd_agent::{
     postgres::{binaries::Binaries, sql::Session},
 };
 use pgherd_core::{
-    agent_api::{MigrationGoal, MigrationOptions, MigrationPhase, MigrationReport, MigrationRequest, ServerAccess},
+    agent_api::{
+        MigrationBlocker, MigrationGoal, MigrationOptions, MigrationPhase, MigrationReport, MigrationRequest,
+        ServerAccess,
+    },
     cluster::register::{Register, VoterSet},
 };
 use pgherd_migration::MigrationError;
@@ -124,7 +127,30 @@ fn request(own: &Server, source: &Server, goal: MigrationGoal) -> MigrationReque
         generated_passwords: Vec::new(),
         was_refused: false,
         allows_verify_ca: true,
+        // A refusal is then an error, which ends each wait at once.
+        reads_blockers: false,
     }
+}
+
+/// What the preflight before the first copy finds. No statement may be in the text that becomes a condition.
+async fn list_blockers(own: &Server, request: &MigrationRequest) -> Vec<MigrationBlocker> {
+    let report =
+        migrate(&own.instance.agent, MigrationRequest { reads_blockers: true, ..request.clone() }).await.unwrap();
+    assert_eq!(report.phase, MigrationPhase::Refused, "{report:?}");
+    let (summary, blockers) = (report.message.unwrap(), report.blockers.unwrap());
+    for message in blockers.iter().map(|blocker| &blocker.message).chain([&summary]) {
+        assert!(
+            message.len() < 1500 && !["ALTER ", "GRANT ", "PGHOST"].iter().any(|it| message.contains(it)),
+            "{message}"
+        );
+    }
+    blockers
+}
+
+/// The messages and the commands of these blockers, each on a line.
+async fn describe_blockers(own: &Server, request: &MigrationRequest) -> String {
+    let lines = list_blockers(own, request).await.into_iter().flat_map(|it| [vec![it.message], it.commands].concat());
+    Vec::from_iter(lines).join("\n")
 }
 
 async fn reach(own: &Server, source: &Server, goal: MigrationGoal, phase: MigrationPhase) -> Vec<String> {

@@ -37,6 +37,7 @@ pub(super) fn build_request(
         generated_passwords: generated,
         was_refused: known.phase == MigrationPhase::Refused,
         allows_verify_ca: known.allows_verify_ca,
+        reads_blockers: true,
     }
 }
 

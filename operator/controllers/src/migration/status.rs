@@ -1,7 +1,7 @@
 //! Turns the agent's answer into `status.migration`. Pure.
 
 use jiff::Timestamp;
-use pgherd_core::agent_api::{self, MigrationOutlook, MigrationReport};
+use pgherd_core::agent_api::{self, MigrationBlocker, MigrationOutlook, MigrationReport};
 use pgherd_crds::v1alpha1::postgres_cluster::{
     MigrationMove, MigrationPhase, MigrationStatus, MigrationTables, WritesGo,
 };
@@ -18,10 +18,17 @@ pub(super) fn build_status(
     pooled: Option<String>,
     now: Timestamp,
 ) -> MigrationStatus {
-    let phase = translate_phase(report.phase, &known.phase);
+    let (phase, blockers) = (translate_phase(report.phase, &known.phase), report.blockers.unwrap_or_default());
+    let add_commands = |message: &String| add_commands(message, &blockers);
+    if phase == MigrationPhase::Refused {
+        let obstacles = blockers.iter().map(|blocker| add_commands(&blocker.message)).collect();
+        return MigrationStatus { obstacles, ..build_troubled(&known, phase, report.message.unwrap_or_default()) };
+    }
+    // The blockers of a refusal end with it.
+    let known = if known.phase.is_begun() { known } else { MigrationStatus { obstacles: Vec::new(), ..known } };
     let mut status = MigrationStatus { message: report.message, failing: report.is_failing, ..known };
     if let Some(found) = report.differences {
-        status.differences = found.into_iter().chain(pooled).collect();
+        status.differences = found.iter().map(add_commands).chain(pooled).collect();
     }
     if let Some(watch) = report.watch.or_else(|| phase.is_over().then(Default::default)) {
         (status.former_server_writes, status.source_wal_bytes) = (watch.follower_writes, watch.source_wal_bytes);
@@ -29,7 +36,10 @@ pub(super) fn build_status(
     let moved = find_move(&status.phase, &phase);
     // What was known belongs to the other direction, or to a migration that has ended.
     if let Some(outlook) = report.outlook.or_else(|| (moved.is_some() || phase.is_over()).then(Default::default)) {
-        set_outlook(&mut status, outlook);
+        set_outlook(
+            &mut status,
+            MigrationOutlook { blockers: outlook.blockers.iter().map(add_commands).collect(), ..outlook },
+        );
     }
     if let Some(to) = moved {
         let (pause_milliseconds, missing) = (report.pause_milliseconds, report.missing);
@@ -40,6 +50,13 @@ pub(super) fn build_status(
     MigrationStatus { phase, ..status }
 }
 
+/// Each command gets a line of its own. A name in the message can have a line break, after which its rest would look like a command.
+fn add_commands(message: &str, blockers: &[MigrationBlocker]) -> String {
+    let commands =
+        blockers.iter().find(|blocker| blocker.message == message).into_iter().flat_map(|blocker| &blocker.commands);
+    commands.fold(message.replace(char::is_control, " "), |text, command| format!("{text}\n{command}"))
+}
+
 /// For a step that has brought no report. What was reached stays so, and so does an error that only the user can end.
 pub(super) fn build_troubled(known: &MigrationStatus, phase: MigrationPhase, message: String) -> MigrationStatus {
     let is_lasting = known.failing && known.error.is_some();
@@ -48,12 +65,14 @@ pub(super) fn build_troubled(known: &MigrationStatus, phase: MigrationPhase, mes
         Some(error) if is_lasting => format!("{message}; {error}"),
         _ => message,
     };
-    let phase = if known.phase.is_begun() { known.phase.clone() } else { phase };
-    MigrationStatus { phase, message: Some(message), failing, lag_bytes: None, ..known.clone() }
+    let (phase, obstacles) =
+        if known.phase.is_begun() { (known.phase.clone(), known.obstacles.clone()) } else { (phase, Vec::new()) };
+    MigrationStatus { phase, message: Some(message), failing, obstacles, lag_bytes: None, ..known.clone() }
 }
 
 fn translate_phase(reported: agent_api::MigrationPhase, known: &MigrationPhase) -> MigrationPhase {
     match reported {
+        agent_api::MigrationPhase::Refused => MigrationPhase::Refused,
         agent_api::MigrationPhase::Copying => MigrationPhase::Copying,
         agent_api::MigrationPhase::Following => MigrationPhase::Following,
         agent_api::MigrationPhase::Leading => MigrationPhase::Leading,
@@ -96,6 +115,25 @@ mod tests {
         assert_eq!(Vec::from_iter(status.moves.iter().map(|it| it.to)), [WritesGo::Here, WritesGo::Source]);
         let status = [leading, following].repeat(MOVES).into_iter().fold(status, step);
         assert_eq!((status.moves.len(), status.moves.last().map(|it| it.to)), (MOVES, Some(WritesGo::Source)));
+    }
+
+    #[test]
+    fn the_blockers_of_a_refusal_are_listed_until_it_ends() {
+        let blockers = Some(vec![MigrationBlocker {
+            message: "no\nkey".to_owned(),
+            commands: vec!["ALTER a;".to_owned(), "ALTER b;".to_owned()],
+        }]);
+        let report = MigrationReport { blockers, ..MigrationReport::brief(agent_api::MigrationPhase::Refused, None) };
+        let refused = build_status(MigrationStatus::default(), report.clone(), None, Timestamp::UNIX_EPOCH);
+        assert_eq!(
+            (&refused.phase, &refused.obstacles[..]),
+            (&MigrationPhase::Refused, &["no key\nALTER a;\nALTER b;".to_owned()][..])
+        );
+        assert!(build_troubled(&refused, MigrationPhase::Pending, String::new()).obstacles.is_empty());
+        let copying = step(refused, agent_api::MigrationPhase::Copying);
+        assert!(copying.obstacles.is_empty());
+        let failing = build_status(copying, report, None, Timestamp::UNIX_EPOCH);
+        assert_eq!((failing.phase, failing.failing), (MigrationPhase::Copying, true), "a further database is refused");
     }
 
     #[test]

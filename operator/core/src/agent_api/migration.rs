@@ -38,6 +38,9 @@ pub struct MigrationRequest {
     /// `sslmode=verify-ca` may skip the check of the source's name.
     #[serde(default)]
     pub allows_verify_ca: bool,
+    /// The operator reads [`MigrationReport::blockers`] and [`MigrationPhase::Refused`]. One of 0.12.0 needs the commands in the message.
+    #[serde(default)]
+    pub reads_blockers: bool,
 }
 
 /// What the user has chosen in `spec.migration`, which describes each field.
@@ -120,6 +123,25 @@ pub struct MigrationReport {
     /// The last cutover was forced. This says what may be missing, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing: Option<String>,
+    /// The blockers with their commands. None if this call did not look, or if the agent is of 0.12.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blockers: Option<Vec<MigrationBlocker>>,
+}
+
+/// Something that only the user can remove.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MigrationBlocker {
+    /// What it is and what helps, without any statement.
+    pub message: String,
+    /// The statements or the shell command of which the message speaks.
+    pub commands: Vec<String>,
+}
+
+impl From<String> for MigrationBlocker {
+    fn from(message: String) -> Self {
+        Self { message, commands: Vec::new() }
+    }
 }
 
 /// What the next cutover would meet. `status.migration` describes each field.
@@ -162,6 +184,7 @@ impl MigrationReport {
             outlook: None,
             pause_milliseconds: None,
             missing: None,
+            blockers: None,
         }
     }
 }
@@ -179,6 +202,8 @@ pub struct MigrationWatch {
 /// Where two servers are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MigrationPhase {
+    /// A database can't be copied until the user has removed the blockers.
+    Refused,
     /// Not all is here yet.
     Copying,
     /// All is here, and what is written there follows.

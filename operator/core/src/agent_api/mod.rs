@@ -51,8 +51,8 @@ pub use health::{
 pub use indexes::{IndexRepair, IndexReport};
 pub use initdb::InitdbOptions;
 pub use migration::{
-    MIGRATION_WITH_OPTIONS_PATH, MigrationGoal, MigrationOptions, MigrationOutlook, MigrationPhase, MigrationReport,
-    MigrationRequest, MigrationTables, MigrationWatch, ServerAccess,
+    MIGRATION_WITH_OPTIONS_PATH, MigrationBlocker, MigrationGoal, MigrationOptions, MigrationOutlook, MigrationPhase,
+    MigrationReport, MigrationRequest, MigrationTables, MigrationWatch, ServerAccess,
 };
 pub use monitoring::{METRICS_ROLE, MonitoringConfig, QueriesText};
 pub use moving_in::{

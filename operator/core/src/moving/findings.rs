@@ -1,14 +1,32 @@
 //! What a preflight of another server has found. Pure.
 
+use crate::agent_api::MigrationBlocker;
+
 /// So many of a kind are named.
 const NAMED: usize = 30;
+/// A summary quotes no further blocker once it has so many bytes.
+const SUMMARY_BYTES: usize = 600;
 
 /// Adds a sentence that lists the names, if there are any.
 pub fn tell(found: &mut Vec<String>, what: &str, names: &[String]) {
     if !names.is_empty() {
-        let more = if names.len() > NAMED { "; …" } else { "" };
+        let more = if names.len() > NAMED { format!("; and {} more", names.len() - NAMED) } else { String::new() };
         found.push(format!("{what}: {}{more}", names.get(..NAMED).unwrap_or(names).join("; ")));
     }
+}
+
+/// A text that is short enough for a condition. None without blockers.
+#[must_use]
+pub fn summarize(blockers: &[MigrationBlocker]) -> Option<String> {
+    let (first, others) = blockers.split_first()?;
+    let mut text = first.message.clone();
+    for (index, blocker) in others.iter().enumerate() {
+        if text.len() >= SUMMARY_BYTES {
+            return Some(format!("{text}. status.migration.obstacles has {} more", others.len() - index));
+        }
+        text = format!("{text}. Also, {}", blocker.message);
+    }
+    Some(text)
 }
 
 /// What a finding means for the move. Each way of moving decides that for itself.
@@ -25,6 +43,7 @@ pub enum Severity {
 pub struct Finding {
     severity: Severity,
     sentence: String,
+    commands: Vec<String>,
 }
 
 /// Findings in the order in which they were made.
@@ -32,9 +51,10 @@ pub struct Finding {
 pub struct Findings(Vec<Finding>);
 
 impl Findings {
-    /// One finding for each sentence.
-    pub fn of(severity: Severity, sentences: impl IntoIterator<Item = String>) -> Self {
-        sentences.into_iter().map(|sentence| Finding { severity, sentence }).collect()
+    /// One finding for each sentence, which can have commands.
+    pub fn of(severity: Severity, sentences: impl IntoIterator<Item: Into<MigrationBlocker>>) -> Self {
+        let build = |MigrationBlocker { message, commands }| Finding { severity, sentence: message, commands };
+        sentences.into_iter().map(Into::into).map(build).collect()
     }
 
     /// Adds a sentence that lists the names, if there are any.
@@ -55,10 +75,17 @@ impl Findings {
         self.0.iter().filter(|it| it.severity == severity).map(|it| it.sentence.clone()).collect()
     }
 
-    /// All blockers in one text. None if nothing blocks the move.
+    /// The blockers with their commands.
+    #[must_use]
+    pub fn list_blockers(&self) -> Vec<MigrationBlocker> {
+        let blockers = self.0.iter().filter(|it| it.severity == Severity::Blocker);
+        blockers.map(|it| MigrationBlocker { message: it.sentence.clone(), commands: it.commands.clone() }).collect()
+    }
+
+    /// The blockers in one short text. None if nothing blocks the move.
     #[must_use]
     pub fn describe_blockers(&self) -> Option<String> {
-        Some(self.list(Severity::Blocker).join(". ")).filter(|text| !text.is_empty())
+        summarize(&self.list_blockers())
     }
 
     /// The sentences of all severities.
@@ -80,5 +107,24 @@ impl IntoIterator for Findings {
 
     fn into_iter(self) -> Self::IntoIter {
         self.0.into_iter()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_counts_the_names_and_the_blockers_that_would_make_it_long() {
+        let (names, mut found) =
+            (Vec::from_iter((1..=500).map(|number| format!("public.table_{number}"))), Findings::default());
+        for database in 1..=40 {
+            found.name(Severity::Blocker, &format!("in the database {database}"), &names);
+        }
+        let summary = found.describe_blockers().unwrap();
+        assert!(
+            summary.ends_with("public.table_30; and 470 more. status.migration.obstacles has 38 more"),
+            "{summary}"
+        );
     }
 }

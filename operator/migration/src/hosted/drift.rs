@@ -83,7 +83,7 @@ impl Checked<'_> {
 fn describe<'a>(database: &str, changed: impl IntoIterator<Item = &'a str>) -> Findings {
     let what = format!(
         "writes can't move, because the schema of the database {database} has changed on the source (undo that, or make the same \
-         change here after SET pgherd.migration_guard = off)"
+         change here with the setting pgherd.migration_guard = off)"
     );
     let mut found = Findings::default();
     found.name(Severity::Blocker, &what, &Vec::from_iter(changed.into_iter().map(str::to_owned)));

@@ -1,11 +1,11 @@
 //! The command for a source that only a dump can copy. Pure.
 
-use pgherd_core::postgres::quote::quote_identifier;
+use pgherd_core::{agent_api::MigrationBlocker, postgres::quote::quote_identifier};
 
 use crate::servers::plan::Plan;
 
-/// The words that follow "only a dump can work". They name the first database.
-pub(crate) fn advise(plan: &Plan<'_>) -> String {
+/// The command names the first database.
+pub(crate) fn advise(plan: &Plan<'_>) -> MigrationBlocker {
     let (options, (host, port, user)) = (plan.options(), plan.source.name_address());
     let quote = |word: &str| shlex::try_quote(word).map_or_else(|_| "''".to_owned(), String::from);
     let extensions = options.left_out_extensions.join("|");
@@ -24,5 +24,9 @@ pub(crate) fn advise(plan: &Plan<'_>) -> String {
     // In double quotes, a name is no pattern.
     words.extend(options.left_out_schemas.iter().map(|name| format!("-N {}", quote(&quote_identifier(name)))));
     let each = if plan.databases.len() > 1 { " for each database" } else { "" };
-    format!("(remove spec.migration, stop the applications, and use `{}`{each})", words.join(" "))
+    let message = format!(
+        "if the service does not permit these changes, only a dump can work: remove spec.migration, stop the applications, and use the \
+         script copy-by-dump.sh{each}"
+    );
+    MigrationBlocker { message, commands: vec![words.join(" ")] }
 }

@@ -6,6 +6,7 @@ mod attempts;
 
 use std::collections::BTreeSet;
 
+use pgherd_core::{agent_api::MigrationBlocker, message::name_some};
 use pgherd_sessions::sql::{Session, SqlError};
 
 use self::attempts::{attempt, may_replicate, may_subscribe, try_publishing};
@@ -59,7 +60,7 @@ pub(crate) struct Rights {
     /// Those that it has to join for other reasons.
     groups: BTreeSet<String>,
     of_server: BTreeSet<String>,
-    of_databases: Vec<String>,
+    of_databases: Vec<MigrationBlocker>,
     /// What no statement can grant.
     blockers: Vec<String>,
     /// An attempt that has failed. It is told only if no missing right explains it.
@@ -99,7 +100,7 @@ impl Rights {
             format!(
                 "in the database {name}, schemas have tables or sequences of a superuser, which the migration's login can't copy: {}. \
                  List these schemas in spec.migration.leaveOut.schemas, or give their tables another owner",
-                Vec::from_iter(of_superusers).join(", ")
+                name_some(&Vec::from_iter(of_superusers))
             )
         }));
         self.blockers.extend(session.list(OF_SUPERUSER).await?.iter().map(|owner| {
@@ -108,8 +109,11 @@ impl Rights {
                  owner, or leave it out of spec.migration.databases"
             )
         }));
-        let inside = session.list(&render_query(OF_DATABASE)).await?.join("; ");
-        self.of_databases.extend((!inside.is_empty()).then(|| format!(" In the database {name}, run: {inside};")));
+        let commands = session.list(&render_query(OF_DATABASE)).await?;
+        self.of_databases.extend((!commands.is_empty()).then(|| MigrationBlocker {
+            message: format!("in the database {name}, the migration's login can't read all tables and sequences: let their owners grant that"),
+            commands: commands.iter().map(|statement| format!("{statement};")).collect(),
+        }));
         let samples: Vec<&str> = joined.iter().filter_map(|owner| owner.get("sample")).collect();
         let refusal = match try_publishing(session, &samples).await? {
             Some(why) => Some(format!("the source refuses to publish the tables of the database {name} ({why})")),
@@ -141,7 +145,7 @@ impl Rights {
 /// A blocker if the database has tables that the login can publish at most. A subscription on the source would write as their owners.
 pub(crate) async fn find_foreign_owners(session: &Session, database: &str) -> Result<Option<String>, SqlError> {
     let query = "SELECT DISTINCT quote_ident(rolname) FROM needed WHERE NOT pg_has_role(relowner, 'USAGE') ORDER BY 1";
-    let owners = session.list(&render_query(query)).await?.join(", ");
+    let owners = name_some(&session.list(&render_query(query)).await?);
     Ok((!owners.is_empty()).then(|| {
         format!(
             "there would be no failback, because the login is no member of {owners}, and can't write to their tables in the database \

@@ -57,11 +57,11 @@ async fn check_login(plan: &Plan<'_>, theirs: &Side, moment: Moment) -> Result<F
     if theirs.kind.needs_grants() && moment == Moment::BeforeMove {
         // A right may have been revoked since the copy, and without `pg_monitor` no client would be seen.
         let rights = Rights::observe(&theirs.admin, &theirs.names()).await?;
-        blockers.extend(rights.describe(plan, &theirs.admin).await?);
+        blockers.extend(rights.describe(&theirs.admin).await?);
     }
     if theirs.kind.needs_grants() && plan.options().failback.is_some() {
         for (name, session) in &theirs.databases {
-            blockers.extend(rights::find_foreign_owners(session, name).await?);
+            blockers.extend(rights::find_foreign_owners(session, name).await?.map(Into::into));
         }
     }
     Ok(Findings::of(Severity::Blocker, blockers))

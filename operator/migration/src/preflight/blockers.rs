@@ -2,7 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use pgherd_core::moving::{databases::Moving, facts::EXTENSIONS};
+use pgherd_core::{
+    agent_api::MigrationBlocker,
+    message::name_some,
+    moving::{databases::Moving, facts::EXTENSIONS},
+};
 use pgherd_sessions::sql::{Session, SqlError};
 use tokio_postgres::error::SqlState;
 
@@ -21,10 +25,6 @@ use crate::{
     },
 };
 
-/// So many objects are named for each problem of a database.
-const NAMED: usize = 50;
-/// The message of a condition may have 32 KiB.
-const MAX_BYTES: usize = 24_000;
 /// In minor releases before these, a subscription ignores the settings in its connection string.
 const PASSES_SETTINGS: [i32; 4] = [150_016, 160_012, 170_008, 180_002];
 
@@ -44,8 +44,8 @@ const WITHOUT_KEY: &str = "SELECT c.oid::regclass::text, c.relreplident = 'f', (
       ORDER BY indnkeyatts, 1 LIMIT 1) \
     :tables AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid \
       AND indimmediate AND (indisreplident OR indisprimary AND c.relreplident IN ('d', 'f'))) ORDER BY 1";
-/// So many statements for tables without a key fit into the message.
-const STATEMENT_BYTES: usize = 16_000;
+/// A statement that waits for its exclusive lock holds up all other clients of the table.
+const LOCK_TIMEOUT: &str = "SET lock_timeout = '3s';";
 const NOT_COMPARABLE: (&str, &str) = (
     "tables have no primary key and a column that can't be compared, such as json, xml or point",
     "Give them a primary key, and REPLICA IDENTITY DEFAULT",
@@ -56,8 +56,8 @@ pub(crate) async fn refuse_blockers(plan: &Plan<'_>, waiting: &[&Moving]) -> Res
     let (source, server) = (&plan.source, plan.server);
     let (admin, ours) =
         (source.connect_admin(COPY_TIMEOUT).await?, connect_here(server, "postgres", COPY_TIMEOUT).await?);
-    let mut blockers = list_of_servers(plan, &admin, &ours).await?;
-    blockers.extend(list_of_options(plan, [&admin, &ours]).await?);
+    let general = [list_of_servers(plan, &admin, &ours).await?, list_of_options(plan, [&admin, &ours]).await?];
+    let mut blockers = Vec::from_iter(general.concat().into_iter().map(MigrationBlocker::from));
     let names: Vec<&str> = waiting.iter().map(|database| database.there.as_str()).collect();
     let mut rights = if source.kind().needs_grants() { Some(Rights::observe(&admin, &names).await?) } else { None };
     let mut against_failback = Vec::new();
@@ -65,14 +65,14 @@ pub(crate) async fn refuse_blockers(plan: &Plan<'_>, waiting: &[&Moving]) -> Res
         if exists(&ours, here).await? && has_own_tables(&connect_here(server, here, COPY_TIMEOUT).await?).await? {
             blockers.push(format!(
                 "this cluster has a database {here} with tables of its own: drop it, or leave it out of spec.migration.databases"
-            ));
+).into());
         }
         let theirs = match source.connect(there, COPY_TIMEOUT).await {
             Err(error) if error.refusal().is_some() => {
                 blockers.push(format!(
                     "the database {there} is closed to the migration ({error}): admit its login, or leave the database out of \
                      spec.migration.databases"
-                ));
+).into());
                 continue;
             }
             theirs => theirs?,
@@ -87,15 +87,11 @@ pub(crate) async fn refuse_blockers(plan: &Plan<'_>, waiting: &[&Moving]) -> Res
         let of_login = list_of_login(plan, &admin, rights, against_failback).await?;
         blockers.splice(..0, of_login);
     }
-    let mut text = match blockers.as_slice() {
-        [] => return Ok(()),
-        [only] => only.clone(),
-        all => (1..)
-            .zip(all)
-            .fold(format!("there are {} blockers", all.len()), |text, (number, it)| format!("{text}. ({number}) {it}")),
-    };
-    text.truncate(text.floor_char_boundary(MAX_BYTES));
-    Err(MigrationError::Refused(text))
+    if blockers.is_empty() {
+        return Ok(());
+    }
+    blockers.extend(source.kind().has_vendor().then(|| dump::advise(plan)));
+    Err(MigrationError::Blocked(blockers))
 }
 
 /// What a login that is no superuser lacks. `foreign_owners` count only if no advised statement removes them.
@@ -104,7 +100,7 @@ async fn list_of_login(
     admin: &Session,
     mut rights: Rights,
     foreign_owners: Vec<String>,
-) -> Result<Vec<String>, SqlError> {
+) -> Result<Vec<MigrationBlocker>, SqlError> {
     let mut against_failback = Vec::new();
     if failback::is_wanted(plan) {
         against_failback.extend(foreign_owners.into_iter().filter(|_| !rights.lacks_owners()));
@@ -113,7 +109,7 @@ async fn list_of_login(
             against_failback.push(blocker.to_owned());
         }
     }
-    Ok([rights.describe(plan, admin).await?, against_failback].concat())
+    Ok(rights.describe(admin).await?.into_iter().chain(against_failback.into_iter().map(Into::into)).collect())
 }
 
 /// The fields that can't have their effect on this source.
@@ -141,16 +137,13 @@ async fn list_of_servers(plan: &Plan<'_>, theirs: &Session, ours: &Session) -> R
         ));
     }
     let of_source = match plan.source.kind().has_vendor() {
-        true => format!(
-            "turn on logical replication in the service's settings. If it has none, only a dump can work {}",
-            dump::advise(plan)
-        ),
-        false => "in a PostgresCluster set spec.postgresql.parameters.wal_level".to_owned(),
+        true => "turn on logical replication in the service's settings",
+        false => "in a PostgresCluster set spec.postgresql.parameters.wal_level",
     };
     // Whoever leads is read by logical decoding. This cluster needs that only for the failback.
     let of_own = failback::is_wanted(plan).then_some("set spec.postgresql.parameters.wal_level");
     for (session, server, whose, remedy, limits) in [
-        (theirs, &there, "the other server", Some(of_source.as_str()), ["max_replication_slots", "max_wal_senders"]),
+        (theirs, &there, "the other server", Some(of_source), ["max_replication_slots", "max_wal_senders"]),
         (ours, &here, "this cluster", of_own, ["max_logical_replication_workers", "max_worker_processes"]),
     ] {
         let level: &str = server.get("wal_level");
@@ -173,7 +166,7 @@ async fn list_of_servers(plan: &Plan<'_>, theirs: &Session, ours: &Session) -> R
     Ok(blockers)
 }
 
-async fn list_of_database(theirs: &Session, ours: &Session, database: &str) -> Result<Vec<String>, SqlError> {
+async fn list_of_database(theirs: &Session, ours: &Session, database: &str) -> Result<Vec<MigrationBlocker>, SqlError> {
     let version: i32 = ours.one(SERVER, &[]).await?.get("version");
     let extensions: Vec<String> =
         ours.one("SELECT ARRAY(SELECT name::text FROM pg_available_extensions)", &[]).await?.get(0);
@@ -189,44 +182,36 @@ async fn list_of_database(theirs: &Session, ours: &Session, database: &str) -> R
     for row in &rows {
         problems.entry((row.get(0), row.get(1))).or_default().push(row.get(2));
     }
-    let mut statements = Vec::new();
+    let (mut by_index, mut by_row) = (Vec::new(), Vec::new());
     for row in theirs.query(&WITHOUT_KEY.replace(":tables", TABLES), &[]).await? {
         let (table, is_full, index): (&str, bool, Option<&str>) = (row.get(0), row.get(1), row.get(2));
         match (has_comparable_rows(theirs, table).await?, index) {
             (true, _) if is_full => {}
-            (_, Some(index)) => statements.push(format!(" ALTER TABLE {table} REPLICA IDENTITY USING INDEX {index};")),
-            (true, None) => statements.push(format!(" ALTER TABLE {table} REPLICA IDENTITY FULL;")),
+            (_, Some(index)) => by_index.push(format!("ALTER TABLE {table} REPLICA IDENTITY USING INDEX {index};")),
+            (true, None) => by_row.push(format!("ALTER TABLE {table} REPLICA IDENTITY FULL;")),
             (false, None) => problems.entry(NOT_COMPARABLE).or_default().push(table.to_owned()),
         }
     }
-    let describe = |((problem, remedy), mut objects): ((&str, &str), Vec<String>)| {
-        if objects.len() > NAMED {
-            let more = objects.split_off(NAMED).len();
-            objects.push(format!("and {more} more"));
-        }
-        format!("in the database {database}, {problem}: {}. {remedy}", objects.join(", "))
+    let describe = |((problem, remedy), objects): ((&str, &str), Vec<String>)| {
+        format!("in the database {database}, {problem}: {}. {remedy}", name_some(&objects)).into()
     };
-    Ok(problems.into_iter().map(describe).chain(describe_keyless(database, &statements)).collect())
+    Ok(problems.into_iter().map(describe).chain(describe_keyless(database, by_index, by_row)).collect())
 }
 
-fn describe_keyless(database: &str, statements: &[String]) -> Option<String> {
-    let mut bytes = 0;
-    let fits = |statement: &&String| {
-        bytes += statement.len();
-        bytes <= STATEMENT_BYTES
+/// The statements identify the rows of a table either by a unique index or by all of their values.
+fn describe_keyless(database: &str, by_index: Vec<String>, by_row: Vec<String>) -> Option<MigrationBlocker> {
+    let (all, full) = (by_index.len() + by_row.len(), by_row.len());
+    let cost = if full == 0 {
+        String::new()
+    } else {
+        format!(". For {full} of them it is FULL, so each update or delete writes the whole old row to the WAL")
     };
-    let shown: Vec<&str> = statements.iter().take_while(fits).map(String::as_str).collect();
-    let more = match statements.len() - shown.len() {
-        0 => String::new(),
-        more => format!(" The statements for {more} more tables appear here afterwards"),
-    };
-    (!shown.is_empty()).then(|| {
-        format!(
-            "in the database {database}, tables have no primary key, so changed rows could not be found on the other server. Give them \
-             one, or run:{}{more}",
-            shown.concat()
-        )
-    })
+    let message = format!(
+        "in the database {database}, tables have no primary key ({all} in all): add one on the source, or set a replica identity there, which locks each \
+         table exclusively for a moment{cost}"
+    );
+    (all > 0)
+        .then(|| MigrationBlocker { message, commands: [vec![LOCK_TIMEOUT.to_owned()], by_index, by_row].concat() })
 }
 
 /// A subscriber compares whole rows by the same operators as DISTINCT. `table` is quoted.

@@ -3,7 +3,7 @@
 -- It must be plain ASCII, which the encoding of each database has.
 WITH tables AS (SELECT c.* :tables), trusted AS :trusted
 SELECT 'tables force row security on their owner, so PostgreSQL can''t apply changes to them',
-  'Until the migration has ended, run ALTER TABLE ... NO FORCE ROW LEVEL SECURITY, or give the owner BYPASSRLS', t.oid::regclass::text
+  'Until the migration has ended, stop forcing it for these tables, or give the owner BYPASSRLS', t.oid::regclass::text
 FROM tables t JOIN pg_roles r ON r.oid = relowner
 WHERE $1 >= 16 AND relrowsecurity AND relforcerowsecurity AND NOT (rolsuper OR rolbypassrls)
 
@@ -41,7 +41,7 @@ FROM (:extensions) it WHERE name <> ALL ($2) AND NOT :is_extension_left_out
 
 UNION ALL
 SELECT 'tables force row security, which would hide rows from the migration''s login',
-  'Until the migration has ended, run ALTER TABLE ... NO FORCE ROW LEVEL SECURITY, or give the login BYPASSRLS', oid::regclass::text
+  'Until the migration has ended, stop forcing it for these tables, or give the login BYPASSRLS', oid::regclass::text
 FROM tables WHERE relrowsecurity AND relforcerowsecurity AND NOT (SELECT rolsuper OR rolbypassrls FROM pg_roles WHERE rolname = session_user)
 
 UNION ALL

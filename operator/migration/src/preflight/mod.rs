@@ -61,7 +61,7 @@ pub(super) async fn before_move<'a>(
         schemas = Some(checked);
     }
     found.extend(check_clients(pair, Moment::BeforeMove, memory).await?);
-    Ok((Findings::of(Severity::Blocker, found.list(Severity::Blocker)), schemas))
+    Ok((Findings::of(Severity::Blocker, found.list_blockers()), schemas))
 }
 
 /// Whether clients can be kept out of the leader, can work on the follower, and can go back.

@@ -61,6 +61,8 @@ const NO_BLOCKER: &str = "remove the cause that the message names, or restart th
 /// The store refuses pods that have no Secret to correct.
 const IDENTITY_REFUSED: &str =
     "give the pods' cloud identity the rights on the bucket, or name another identity: `kubectl edit pgc CLUSTER`";
+/// Most remedies are on the source, and each blocker names its own.
+const REMOVE_BLOCKERS: &str = "correct what is named above. The migration then goes on by itself";
 /// Work has lasted too long for the advice to wait.
 const HELD_UP: &str = "see what holds it up: `kubectl describe pod POD`";
 
@@ -180,6 +182,7 @@ fn choose_action(cluster: &Cluster, reason: Reason, pod: Option<&str>) -> String
             READ_LOG
         }
         _ if lacks_primary && NEED_PRIMARY.iter().any(|command| action.contains(command)) => PRIMARY_FIRST,
+        Reason::MigrationRefused => REMOVE_BLOCKERS,
         Reason::ReplayStalled if !has_blocker => NO_BLOCKER,
         // This wait has a deadline.
         Reason::FormerPrimaryAwaited => action,

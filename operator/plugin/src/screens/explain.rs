@@ -20,10 +20,16 @@ pub(crate) fn explain(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
     if let Some(stopped) = cluster.condition(PRIMARY_AVAILABLE, "False").filter(|_| diagnosis.state == State::Stopped) {
         lines.extend(wrap(&stopped.message, "", "", style.width));
     }
+    let mut blockers = migration::draw_blockers(cluster, style);
     for trouble in &diagnosis.troubles {
         let title = format!("{} {}{}", mark(trouble), trouble.reason, time::since(trouble.since, &style.now));
         lines.push(style.paint_trouble(&clean(&title), trouble));
-        lines.extend(style.indent(&describe(cluster, trouble, style)));
+        if trouble.reason == Reason::MigrationRefused && !blockers.is_empty() {
+            // The message is only their summary.
+            lines.append(&mut blockers);
+        } else {
+            lines.extend(style.indent(&describe(cluster, trouble, style)));
+        }
         if trouble.reason == Reason::FailoverBlocked || trouble.reason == Reason::FailingOver {
             lines.extend(failovers::draw_election(cluster, style));
         }
@@ -41,7 +47,7 @@ pub(crate) fn explain(diagnosis: &Diagnosis<'_>, style: &Style) -> Vec<String> {
     if lines.is_empty() {
         lines = draw_verdict(diagnosis, style);
     }
-    lines.extend(migration::draw_findings(cluster, style));
+    lines.extend(blockers.into_iter().chain(migration::draw_remarks(cluster, style)));
     for hint in &diagnosis.hints {
         lines.push(clean(&format!("hint: {}{}", hint.reason, time::since(hint.since, &style.now))));
         lines.extend(style.indent(&hint.message));

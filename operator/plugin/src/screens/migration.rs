@@ -1,10 +1,12 @@
 //! What the screens say about a migration.
 
+use std::str::Lines;
+
 use pgherd_crds::v1alpha1::postgres_cluster::{MigrationMove, MigrationPhase, MigrationStatus, WritesGo};
 use serde_json::{Value, json};
 
 use super::{
-    layout::{size, wrap},
+    layout::{clean, size, wrap},
     style::Style,
 };
 use crate::objects::{Cluster, Text};
@@ -56,19 +58,41 @@ pub(super) fn list_facts(cluster: &Cluster) -> Vec<(&'static str, String)> {
     let lag = status.lag_bytes.map_or_else(|| "unknown".to_owned(), |bytes| format!("{} of WAL", size(bytes)));
     facts.extend(has_follower.then_some(("lag", lag)));
     facts.extend(status.has_way_back.map(|has| ("way back", if has { "yes" } else { "none" }.to_owned())));
-    facts.extend(status.obstacles.iter().map(|blocker| ("blocker", blocker.clone())));
+    let blockers = status.obstacles.iter().map(|blocker| split_blocker(blocker));
+    let commands: usize = blockers.clone().map(|(_, commands)| commands.count()).sum();
+    // A refusal is a trouble, which quotes its blockers already.
+    let is_refused = status.phase == MigrationPhase::Refused;
+    facts.extend(blockers.filter(|_| !is_refused).map(|(message, _)| ("blocker", message.to_owned())));
+    if commands > 0 || is_refused && !status.obstacles.is_empty() {
+        facts.push(("blockers", format!("{}, commands: {commands}; explain shows them all", status.obstacles.len())));
+    }
     facts.extend(list_remarks(status).take(MAX_REMARKS).map(|remark| ("remark", remark.clone())));
     let more = list_remarks(status).skip(MAX_REMARKS).count();
     facts.extend((more > 0).then(|| ("remark", format!("explain shows {more} more"))));
     facts
 }
 
-/// The lines of `explain`.
-pub(super) fn draw_findings(cluster: &Cluster, style: &Style) -> Vec<String> {
-    let Some(status) = find_running(cluster) else { return Vec::new() };
-    let blockers = status.obstacles.iter().map(|blocker| ("blocker: ", blocker));
-    let all = blockers.chain(list_remarks(status).map(|remark| ("remark: ", remark)));
-    all.flat_map(|(label, text)| wrap(text, label, "  ", style.width)).collect()
+/// The message of a blocker, and its commands.
+fn split_blocker(blocker: &str) -> (&str, Lines<'_>) {
+    let mut lines = blocker.lines();
+    (lines.next().unwrap_or_default(), lines)
+}
+
+/// The blockers for `explain`. A command is never wrapped, so that it can be pasted.
+pub(super) fn draw_blockers(cluster: &Cluster, style: &Style) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (message, commands) in
+        find_running(cluster).iter().flat_map(|status| &status.obstacles).map(|it| split_blocker(it))
+    {
+        lines.extend(wrap(message, "blocker: ", "  ", style.width));
+        lines.extend(commands.map(|command| format!("    {}", clean(command))));
+    }
+    lines
+}
+
+pub(super) fn draw_remarks(cluster: &Cluster, style: &Style) -> Vec<String> {
+    let remarks = find_running(cluster).into_iter().flat_map(list_remarks);
+    remarks.flat_map(|remark| wrap(remark, "remark: ", "  ", style.width)).collect()
 }
 
 /// The command for the next step of a migration that is at rest.

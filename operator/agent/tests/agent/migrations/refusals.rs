@@ -6,7 +6,7 @@ const INSTALLED: &str = "SELECT pubname FROM pg_publication UNION ALL SELECT evt
     UNION ALL SELECT slot_name FROM pg_replication_slots UNION ALL SELECT nspname FROM pg_namespace WHERE nspname = 'pgherd_migration'";
 
 async fn refuse(own: &Server, request: MigrationRequest, parts: &[&str]) {
-    let refusal = migrate(&own.instance.agent, request).await.unwrap_err().to_string();
+    let refusal = describe_blockers(own, &request).await;
     assert!(parts.iter().all(|part| refusal.contains(part)), "{refusal}");
 }
 
@@ -30,11 +30,10 @@ async fn all_blockers_are_named_at_once_before_the_source_changes() {
     refuse(&own, request.clone(), &parts).await;
     request.source.uri = request.source.uri.replace("pgherd_migration", "master");
     // From PostgreSQL 16 on, this login can't grant the roles itself, so the advice must not say that it could.
-    parts.extend(match pgherd_test_kit::postgres::major_version() {
-        ..16 => ["GRANT pg_monitor TO master;", "GRANT pg_signal_backend TO master;"],
-        16.. => {
-            ["GRANT pg_monitor TO master (permission denied", "GRANT pg_signal_backend TO master (permission denied"]
-        }
+    parts.extend(["\nGRANT pg_monitor TO master;\n", "\nGRANT pg_signal_backend TO master;\n"]);
+    parts.push(match pgherd_test_kit::postgres::major_version() {
+        ..16 => "grant them as the source's administrator",
+        16.. => "refuses to grant them (permission denied",
     });
     refuse(&own, request, &parts).await;
     assert_eq!((source.instance.psql("app", INSTALLED).await, own.limit().await), (String::new(), "-1".into()));
@@ -49,8 +48,10 @@ async fn a_schema_that_fails_to_load_never_changes_the_source_and_the_migration_
     }
     let attempt = async |lock: &str| {
         source.app.execute(&format!("BEGIN; LOCK {lock}")).await.unwrap();
-        let refusal = refuse(&own, request(&own, &source, MigrationGoal::Source), &["type \"mood\" already exists"]);
-        tokio::time::timeout(TIMEOUT, refusal).await.expect("the attempt has waited for the lock");
+        let step = migrate(&own.instance.agent, request(&own, &source, MigrationGoal::Source));
+        let refusal =
+            tokio::time::timeout(TIMEOUT, step).await.expect("the attempt has waited for the lock").unwrap_err();
+        assert!(refusal.to_string().contains("type \"mood\" already exists"), "{refusal}");
         source.app.execute("ROLLBACK").await.unwrap();
     };
     // Any change of the source would wait for the first lock, and a second dump would wait for the second one.
@@ -105,5 +106,22 @@ async fn a_refusal_ends_as_soon_as_its_blocker_is_gone() {
     assert!(!answer.needs_user(), "{answer}");
     assert_eq!(source.instance.psql("app", INSTALLED).await, "", "the answer comes before the long work");
     reach(&own, &source, MigrationGoal::Source, MigrationPhase::Following).await;
+    tokio::join!(source.instance.terminate(), own.instance.terminate());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_tables_without_a_key_are_counted_and_their_statements_are_enough() {
+    let (source, own) = tokio::join!(Server::start(), Server::start());
+    let tables = "SELECT format('CREATE TABLE t%s (id int NOT NULL %s)', n, CASE WHEN n > 34 THEN 'UNIQUE' END) FROM generate_series(1, 121) n \\gexec";
+    source.instance.psql("app", tables).await;
+    let request = MigrationRequest { was_refused: true, ..request(&own, &source, MigrationGoal::Source) };
+    let [MigrationBlocker { message, commands }] = list_blockers(&own, &request).await.try_into().unwrap();
+    for part in ["no primary key (121 in all)", "locks each table exclusively", "For 34 of them it is FULL"] {
+        assert!(message.contains(part), "{message}");
+    }
+    assert_eq!((commands.len(), commands[0].as_str()), (122, "SET lock_timeout = '3s';"));
+    source.instance.psql("app", &commands.join("\n")).await;
+    let answer = migrate(&own.instance.agent, request).await.unwrap_err();
+    assert!(answer.to_string().contains("are gone"), "{answer}");
     tokio::join!(source.instance.terminate(), own.instance.terminate());
 }

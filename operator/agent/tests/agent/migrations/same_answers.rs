@@ -1,12 +1,12 @@
 //! After a migration each role gets the same answers as before, or the status names what differs.
 
-use pgherd_agent::{api::roles::apply_roles, features::migration::migrate};
+use pgherd_agent::api::roles::apply_roles;
 use pgherd_core::{
     agent_api::{MigrationGoal, MigrationPhase, MigrationRequest},
     postgres::roles::{RoleAttributes, RolesRequest, WantedDatabase, WantedRole},
 };
 
-use super::{Server, ask, reach, repeat, request};
+use super::{Server, ask, describe_blockers, reach, repeat, request};
 use crate::support::{
     answers::{ask_answers, assert_same_answers, set_up_answers},
     takeover::session,
@@ -67,7 +67,7 @@ async fn what_does_not_come_along_is_named() {
     let roles = RolesRequest { roles: declared.clone(), ..RolesRequest::default() };
     assert_eq!(apply_roles(&own.instance.agent, &roles).await.unwrap().problems, []);
     let request = MigrationRequest { declared, ..request(&own, &source, MigrationGoal::Source) };
-    let refusal = migrate(&own.instance.agent, request.clone()).await.unwrap_err().to_string();
+    let refusal = describe_blockers(&own, &request).await;
     assert!(refusal.contains("public.raw. Give them a primary key"), "{refusal}");
     source.app.execute("ALTER TABLE public.raw ADD PRIMARY KEY (id)").await.unwrap();
     repeat(&own, &request, |report| report.phase == MigrationPhase::Following).await;

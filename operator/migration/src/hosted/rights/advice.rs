@@ -1,9 +1,10 @@
 //! Turns the missing rights into advice that the user can follow. It never advises a statement that would fail for certain, or do harm.
 
+use pgherd_core::agent_api::MigrationBlocker;
 use pgherd_sessions::sql::{Session, SqlError};
 
 use super::{Rights, attempts::attempt};
-use crate::{copy::properties::is_of_vendor, hosted::dump, servers::plan::Plan};
+use crate::copy::properties::is_of_vendor;
 
 /// For each role of $1: its name, the statement that grants it, whether it is an administrator, whether only a superuser can grant it, and
 /// whether it would bring `rds_iam` along. RDS accepts no password from a member of that role.
@@ -26,49 +27,45 @@ struct Needed {
 
 impl Rights {
     /// The blockers. There are none if the login lacks nothing.
-    pub(crate) async fn describe(mut self, plan: &Plan<'_>, admin: &Session) -> Result<Vec<String>, SqlError> {
+    pub(crate) async fn describe(mut self, admin: &Session) -> Result<Vec<MigrationBlocker>, SqlError> {
         let row = admin.one(LOGIN, &[]).await?;
-        let (login, may_grant, dump): (&str, bool, _) = (row.get(0), row.get(1), dump::advise(plan));
+        let (login, may_grant): (&str, bool) = (row.get(0), row.get(1));
         let mut needed = self.observe_needed(admin).await?;
         if let Some(Needed { name, .. }) = needed.iter().find(|role| role.is_administrator && role.needs_superuser) {
             return Ok(vec![format!(
                 "the login {login} would have to be a member of {name}, and from PostgreSQL 16 on only a superuser can grant that role: \
                  put {name} itself into the Secret's uri, and give your applications another role before the cutover"
-            )]);
+            ).into()]);
         }
         // A service can give its administrator more rights than the catalog shows, so the login may not need the vendor's roles then.
         if needed.iter().any(|role| role.is_administrator) {
             needed.retain(|role| !is_of_vendor(&role.name) || !self.owners.contains(&role.name));
         }
-        let mut blockers =
-            Vec::from_iter(self.blockers.iter().map(|it| format!("{it}. Otherwise only a dump can work {dump}")));
+        let mut blockers = Vec::from_iter(self.blockers.into_iter().map(MigrationBlocker::from));
         for Needed { name, grant, brings_iam, .. } in needed {
             if brings_iam {
                 blockers.push(format!(
                     "the login {login} would have to be a member of {name}, but that role is a member of rds_iam, so the login's password \
                      would no longer work: give the database and the tables of {name} to an owner that is no member of rds_iam"
-                ));
+).into());
             } else {
                 self.of_server.insert(grant);
             }
         }
-        let mut refused = Vec::new();
+        let mut refusal = None;
         for statement in self.of_server.iter().filter(|_| may_grant) {
-            refused.extend(attempt(admin, statement).await?.map(|why| format!("{statement} ({why})")));
+            refusal = refusal.or(attempt(admin, statement).await?);
         }
-        if !refused.is_empty() {
-            blockers.push(format!(
-                "the login {login} lacks rights on the source, which refuses to grant them: {}. Unless another role may grant them, \
-                 only a dump can work {dump}",
-                refused.join("; ")
-            ));
-        } else if let Some(statements) = self.render_statements() {
-            blockers.push(format!(
-                "the login {login} is no superuser, and lacks rights on the source. If the service refuses to grant them, only a dump can \
-                 work {dump}.{statements}"
-            ));
-        } else if let Some(why) = self.refusal.filter(|_| blockers.is_empty()) {
-            blockers.push(format!("{why}. Unless you can change that, only a dump can work {dump}"));
+        let remedy = match refusal {
+            Some(why) => format!("which refuses to grant them ({why}): let a role grant them that may do so"),
+            None => "where it is no superuser: grant them as the source's administrator".to_owned(),
+        };
+        let commands = Vec::from_iter(self.of_server.iter().map(|statement| format!("{statement};")));
+        let message = format!("the login {login} lacks rights on the source, {remedy}");
+        blockers.extend((!commands.is_empty()).then_some(MigrationBlocker { message, commands }));
+        blockers.extend(self.of_databases);
+        if blockers.is_empty() {
+            blockers.extend(self.refusal.map(MigrationBlocker::from));
         }
         Ok(blockers)
     }
@@ -83,11 +80,5 @@ impl Rights {
             brings_iam: row.get(4),
         };
         Ok(rows.iter().map(read).collect())
-    }
-
-    fn render_statements(&self) -> Option<String> {
-        let statements = Vec::from_iter(self.of_server.iter().map(String::as_str)).join("; ");
-        let on_server = (!statements.is_empty()).then(|| format!(" As the source's administrator, run: {statements};"));
-        Some(on_server.unwrap_or_default() + &self.of_databases.concat()).filter(|all| !all.is_empty())
     }
 }

@@ -59,3 +59,21 @@ fn a_move_that_has_failed_needs_the_user() {
     let failed = migrating(&json!({"phase": "Following", "failing": true, "error": "why", "message": "why"}));
     assert_eq!(judge(&set(failed, "ChangesProceed=False MigrationFailing", 1, "why")), "3 !MigrationFailing");
 }
+
+#[test]
+fn status_counts_the_statements_of_a_refusal_and_explain_has_each_on_a_line() {
+    let statements =
+        Vec::from_iter((0..121).map(|number| format!("ALTER TABLE public.table_{number} REPLICA IDENTITY FULL;")));
+    let obstacles = ["raise a limit".to_owned(), format!("tables have no primary key\n{}", statements.join("\n"))];
+    let refused = migrating(&json!({"phase": "Refused", "message": "summary", "obstacles": obstacles}));
+    let refused = set(refused, "ChangesProceed=False MigrationRefused", 1, "summary");
+    let lines = draw(status, &refused).join("\n");
+    assert!(
+        lines.contains("blockers    2, commands: 121; explain shows them all") && !lines.contains("ALTER"),
+        "{lines}"
+    );
+    let lines = draw(explain, &refused);
+    assert_eq!(lines[1..3], ["blocker: raise a limit", "blocker: tables have no primary key"]);
+    assert_eq!(Vec::from_iter(lines[3..124].iter().map(|line| line.trim_start())), statements);
+    assert_eq!(lines[124], "  do: correct what is named above. The migration then goes on by itself");
+}

@@ -31,6 +31,13 @@ async fn arrive(own: &Server, request: &MigrationRequest, phase: MigrationPhase)
     repeat(own, request, |report| report.phase == phase && report.message.is_none()).await.join("\n")
 }
 
+/// The statements of all blockers. The last blocker only has the command for a dump.
+async fn list_statements(own: &Server, request: &MigrationRequest) -> String {
+    let mut blockers = list_blockers(own, request).await;
+    assert!(blockers.pop().unwrap().commands.concat().contains("copy-by-dump.sh"));
+    Vec::from_iter(blockers.into_iter().flat_map(|blocker| blocker.commands)).join(" ")
+}
+
 /// Logs in to this cluster as an application does, with a password and by TLS.
 fn try_here(own: &Server, role: &str, database: &str, statement: &str) -> Result<String, String> {
     let mut psql = own.instance.clients()("psql");
@@ -48,23 +55,24 @@ async fn all_missing_rights_are_named_at_once_and_running_the_statements_is_enou
         CREATE ROLE mover LOGIN; GRANT mover TO report; GRANT CONNECT ON DATABASE shop TO mover";
     source.sql("shop", more);
     let request = source.request(&own, MigrationGoal::Source);
-    let refusal = migrate(&own.instance.agent, request.clone()).await.unwrap_err().to_string();
     let statements = "GRANT crm TO mover; GRANT lead TO mover; GRANT owner TO mover; GRANT pg_monitor TO mover; \
         GRANT pg_signal_backend TO mover; GRANT rds_replication TO mover; REVOKE mover FROM report;";
-    assert!(refusal.ends_with(&format!("administrator, run: {statements}")), "{refusal}");
+    assert_eq!(list_statements(&own, &request).await, statements);
+    let of_0_12 = MigrationRequest { reads_blockers: false, ..request.clone() };
+    let refusal = migrate(&own.instance.agent, of_0_12).await.unwrap_err().to_string();
+    assert!(refusal.contains(&format!("run: {statements}")), "{refusal}");
     assert_eq!(source.sql("shop", INSTALLED), "");
 
     // On this imitation, the vendor's role has no effect. So only an attempt shows that the right is still missing.
     source.sql("shop", statements);
-    let refusal = migrate(&own.instance.agent, request.clone()).await.unwrap_err().to_string();
-    assert!(refusal.ends_with("run: ALTER ROLE mover REPLICATION;"), "{refusal}");
+    assert_eq!(list_statements(&own, &request).await, "ALTER ROLE mover REPLICATION;");
     source.sql("shop", "ALTER ROLE mover REPLICATION");
     let mut with_failback = request.clone();
     with_failback.options.failback = Some(("localhost".into(), 5432));
-    let refusal = migrate(&own.instance.agent, with_failback).await.unwrap_err().to_string();
+    let refusal = describe_blockers(&own, &with_failback).await;
     let remedy =
         if major_version() >= 16 { "GRANT pg_create_subscription TO mover;" } else { "remove spec.migration.wayBack" };
-    assert!(refusal.ends_with(remedy), "{refusal}");
+    assert!(refusal.contains(remedy), "{refusal}");
 
     let named = arrive(&own, &request, MigrationPhase::Following).await;
     for part in [
@@ -79,7 +87,12 @@ async fn all_missing_rights_are_named_at_once_and_running_the_statements_is_enou
     assert_eq!(comparison::list_tables(&own, &[TableVerdict::Equal]).await, ["public.contact", "public.orders"]);
 
     source.sql("shop", "REVOKE pg_monitor FROM mover");
-    await_failure(&own, &source.request(&own, MigrationGoal::Here), "run: GRANT pg_monitor TO mover;").await;
+    let cutover = MigrationRequest { reads_blockers: true, ..source.request(&own, MigrationGoal::Here) };
+    let report = await_failure(&own, &cutover, "lacks rights on the source").await;
+    assert!(!report.message.unwrap().contains("GRANT"));
+    assert_eq!(report.blockers.unwrap()[0].commands, ["GRANT pg_monitor TO mover;"]);
+    await_failure(&own, &MigrationRequest { reads_blockers: false, ..cutover }, "run: GRANT pg_monitor TO mover;")
+        .await;
     assert!(source.admits("web", "shop"));
 
     // The subscription must not connect again before its slot is gone.
@@ -101,7 +114,7 @@ async fn no_role_gains_a_right_and_each_application_can_log_in() {
     source.sql("postgres", &format!("{data}; {MOVER}, postgres; ALTER ROLE mover BYPASSRLS"));
     let mut request = source.request(&own, MigrationGoal::Source);
     request.options.postgres_database = Some("main".into());
-    let refusal = migrate(&own.instance.agent, request.clone()).await.unwrap_err().to_string();
+    let refusal = describe_blockers(&own, &request).await;
     assert!(refusal.contains("can't copy: realtime. List these schemas"), "{refusal}");
     source.let_administrator_publish();
     (request.options.left_out_schemas, request.options.left_out_extensions) =
@@ -177,7 +190,7 @@ async fn the_source_follows_with_an_ordinary_login_where_it_may_subscribe() {
     let (grants, mut request) = (source.list_grants(), source.request(&own, MigrationGoal::Here));
     request.options.failback = Some(("localhost".into(), own.instance.agent.layout.postgres_port));
     if major_version() < 16 {
-        let refusal = migrate(&own.instance.agent, request).await.unwrap_err().to_string();
+        let refusal = describe_blockers(&own, &request).await;
         assert!(refusal.contains("so there is no failback"), "{refusal}");
         return own.instance.terminate().await;
     }

@@ -22,12 +22,6 @@ async fn declare(own: &Server, request: &mut MigrationRequest, roles: Vec<Wanted
     request.declared = roles;
 }
 
-async fn refuse(own: &Server, request: &MigrationRequest) -> String {
-    let error = migrate(&own.instance.agent, request.clone()).await.unwrap_err();
-    assert!(error.needs_user(), "{error}");
-    error.to_string()
-}
-
 fn request_project(source: &Vendor, own: &Server, login: &str) -> MigrationRequest {
     let mut request = source.request_as(login, own, MigrationGoal::Source);
     request.options.postgres_database = Some("main".into());
@@ -40,23 +34,20 @@ async fn a_supabase_project_moves_with_its_users_once_its_services_can_log_in() 
     let (source, own) = (Vendor::like_supabase(), Server::start().await);
     source.sql("postgres", CHAT);
     let mut request = request_project(&source, &own, "postgres");
-    let refusal = refuse(&own, &request).await;
+    let refusal = describe_blockers(&own, &request).await;
     let command = "PGUSER=postgres NEW_NAME=main examples/hosted/copy-by-dump.sh";
     assert!(refusal.contains("only a dump can work") && refusal.contains(command), "{refusal}");
-    assert!(refusal.contains(" postgres -N '\"realtime\"'`"), "{refusal}");
+    assert!(refusal.ends_with(" postgres -N '\"realtime\"'"), "{refusal}");
     // Up to version 15, plain PostgreSQL lets an administrator grant any role.
-    assert_eq!(
-        refusal.contains("refuses to grant them: GRANT supabase_auth_admin"),
-        major_version() >= 16,
-        "{refusal}"
-    );
+    assert_eq!(refusal.contains("refuses to grant them"), major_version() >= 16, "{refusal}");
+    assert!(refusal.contains("\nGRANT supabase_auth_admin TO postgres;"), "{refusal}");
     assert_eq!(source.sql("postgres", "SELECT pg_has_role('postgres', 'supabase_auth_admin', 'MEMBER')"), "f");
     assert_eq!(source.sql("postgres", INSTALLED), "");
 
     source.let_administrator_publish();
     let mut with_failback = request.clone();
     with_failback.options.failback = Some(("localhost".into(), 5432));
-    let refusal = refuse(&own, &with_failback).await;
+    let refusal = describe_blockers(&own, &with_failback).await;
     assert!(refusal.contains("no member of supabase_auth_admin, supabase_storage_admin"), "{refusal}");
 
     let services =
@@ -94,7 +85,7 @@ async fn supabases_administrator_can_follow_the_advice_for_a_login_of_its_own() 
     source.let_administrator_publish();
     source.sql("postgres", &format!("{CHAT}; CREATE ROLE mover LOGIN"));
     let request = request_project(&source, &own, "mover");
-    let refusal = refuse(&own, &request).await;
+    let refusal = describe_blockers(&own, &request).await;
     if major_version() >= 16 {
         assert!(
             refusal.contains("put postgres itself into the Secret's uri") && !refusal.contains("GRANT"),
@@ -103,11 +94,10 @@ async fn supabases_administrator_can_follow_the_advice_for_a_login_of_its_own() 
         return own.instance.terminate().await;
     }
     let statements = "ALTER ROLE mover REPLICATION; GRANT pg_monitor TO mover; GRANT pg_signal_backend TO mover; GRANT postgres TO mover;";
-    assert!(refusal.ends_with(&format!("run: {statements}")), "{refusal}");
+    assert_eq!(list_statements(&own, &request).await, statements);
     source.sql("postgres", statements);
     // The policies on the vendor's tables would hide all rows from a login that does not own them.
-    let refusal = refuse(&own, &request).await;
-    assert!(refusal.ends_with("run: ALTER ROLE mover BYPASSRLS;"), "{refusal}");
+    assert_eq!(list_statements(&own, &request).await, "ALTER ROLE mover BYPASSRLS;");
     source.sql("postgres", "ALTER ROLE mover BYPASSRLS");
     arrive(&own, &request, MigrationPhase::Following).await;
     assert_eq!(own.instance.psql("main", "SELECT count(*) FROM auth.users").await, "2");
@@ -143,9 +133,9 @@ async fn on_neon_the_writes_wait_until_the_application_has_the_rights_that_it_in
 async fn no_advice_makes_the_login_a_member_of_rds_iam() {
     let (source, own) = (Vendor::like_rds(), Server::start().await);
     source.sql("postgres", &format!("{SHOP}; RESET ROLE; CREATE ROLE rds_iam ROLE owner; {MOVER}"));
-    let refusal = refuse(&own, &source.request(&own, MigrationGoal::Source)).await;
+    let refusal = describe_blockers(&own, &source.request(&own, MigrationGoal::Source)).await;
     assert!(refusal.contains("member of owner, but that role is a member of rds_iam"), "{refusal}");
-    assert!(refusal.contains("run: GRANT lead TO mover;"), "{refusal}");
+    assert!(refusal.contains("\nGRANT lead TO mover;"), "{refusal}");
     own.instance.terminate().await;
 }
 
