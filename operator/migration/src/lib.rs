@@ -13,6 +13,7 @@
 #![forbid(unsafe_code)]
 #![allow(missing_docs, reason = "a name that says everything needs no comment; nobody else uses this crate")]
 
+mod announcement;
 mod answer;
 pub mod compare;
 mod copy;
@@ -113,6 +114,8 @@ pub struct Migrator {
     memory: Arc<Mutex<MigrationMemory>>,
     /// The long step that is running, for people.
     activity: watch::Sender<Option<String>>,
+    /// The same for slow work that goes on beside the steps.
+    background: watch::Sender<Option<String>>,
 }
 
 impl Migrator {

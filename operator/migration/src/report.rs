@@ -63,6 +63,7 @@ impl Situation {
         let missing = journal.forced.as_ref().map(|forced| forced.missing.clone());
         let sentences = [
             self.progress.clone(),
+            Vec::from_iter(pair.plan.migrator.background.borrow().clone()),
             self.notes.clone(),
             failures,
             Vec::from_iter(missing.as_deref().map(describe_missing)),

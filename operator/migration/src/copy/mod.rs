@@ -13,14 +13,16 @@ use std::time::Duration;
 use pgherd_core::{moving::databases::Moving, postgres::quote::quote_identifier};
 use pgherd_protocol::causes::describe_chain;
 use pgherd_sessions::sql::{Session, SqlError};
-use tokio::{sync::watch, time::Instant};
+use tokio::time::Instant;
 
 use self::{
     database::{create, drop_next, exists, replace_empty},
     properties::Properties,
 };
 use crate::{
-    COPY_TIMEOUT, MigrationError, connect_here,
+    COPY_TIMEOUT, MigrationError,
+    announcement::Announcement,
+    connect_here,
     follow::suspension::{Incoming, suspend},
     hosted::drift,
     memory::{AttemptVerdict, MigrationMemory, Remembered},
@@ -52,7 +54,8 @@ pub(crate) async fn copy_all(plan: &Plan<'_>, memory: &mut MigrationMemory) -> R
     if waiting.is_empty() {
         return Ok(false);
     }
-    let activity = Activity { sender: &plan.migrator.activity, last_error: memory.copy_error.take() };
+    let activity =
+        Activity { announcement: Announcement(&plan.migrator.activity), last_error: memory.copy_error.take() };
     let copied = copy_waiting(&activity, plan, &admin, &waiting, &mut memory.trial).await;
     memory.copy_error = copied
         .as_ref()
@@ -64,7 +67,7 @@ pub(crate) async fn copy_all(plan: &Plan<'_>, memory: &mut MigrationMemory) -> R
 
 /// Tells the operator's calls what the copy is doing, until it is dropped.
 struct Activity<'a> {
-    sender: &'a watch::Sender<Option<String>>,
+    announcement: Announcement<'a>,
     last_error: Option<String>,
 }
 
@@ -75,13 +78,7 @@ impl Activity<'_> {
             .as_ref()
             .map(|error| format!(" (the last attempt has failed: {error})"))
             .unwrap_or_default();
-        self.sender.send_replace(Some(format!("the schema of the database {} is {what}{error}", database.there)));
-    }
-}
-
-impl Drop for Activity<'_> {
-    fn drop(&mut self) {
-        self.sender.send_replace(None);
+        self.announcement.say(format!("the schema of the database {} is {what}{error}", database.there));
     }
 }
 

@@ -2,8 +2,9 @@
 //! the follower must pass that of the leader.
 
 use pgherd_sessions::sql::{Session, SqlError};
+use tokio::time::Instant;
 
-use crate::servers::link::Link;
+use crate::{announcement::Announcement, servers::link::Link};
 
 /// A column may still name objects that are all deleted.
 const USES_OIDS: &str = "SELECT EXISTS (SELECT FROM pg_largeobject_metadata) OR EXISTS ( \
@@ -26,7 +27,13 @@ pub(super) async fn pass_leader(link: &Link, are_left_out: bool) -> Result<(), S
     link.leader.execute("BEGIN").await?;
     let mut last: u32 = link.leader.one("SELECT lo_create(0)", &[]).await?.get(0);
     link.leader.execute("ROLLBACK").await?;
-    pass(&link.follower, last.into()).await?;
+    let announcement = Announcement(&link.progress);
+    let announce = |minutes| {
+        announcement.say(format!(
+            "the server that follows advances its counter of OIDs so that no new large object gets an old OID (about {minutes} min left)"
+        ));
+    };
+    pass(&link.follower, last.into(), announce).await?;
     if !are_left_out || link.we_lead {
         return Ok(());
     }
@@ -41,11 +48,13 @@ pub(super) async fn pass_leader(link: &Link, are_left_out: bool) -> Result<(), S
 
 /// Passes a number that a row names, if the leader's counter can have given it out since the last dry run.
 pub(super) async fn pass_nearby(own: &Session, number: i64) -> Result<(), SqlError> {
-    if number - use_up(own, 1).await? < NEARBY { pass(own, number).await } else { Ok(()) }
+    if number - use_up(own, 1).await? < NEARBY { pass(own, number, drop).await } else { Ok(()) }
 }
 
-async fn pass(session: &Session, number: i64) -> Result<(), SqlError> {
-    let mut last = use_up(session, 1).await?;
+/// The source's counter can be billions ahead, which takes hours. `announce` gets the minutes that are left.
+async fn pass(session: &Session, number: i64, announce: impl Fn(u128)) -> Result<(), SqlError> {
+    let (first, began) = (use_up(session, 1).await?, Instant::now());
+    let mut last = first;
     while last < number {
         let reached = use_up(session, (number - last).min(PER_STATEMENT)).await?;
         // The counter has wrapped around.
@@ -53,6 +62,10 @@ async fn pass(session: &Session, number: i64) -> Result<(), SqlError> {
             break;
         }
         last = reached;
+        let minutes = u128::try_from(number - last).unwrap_or(0) * began.elapsed().as_millis()
+            / u128::try_from(last - first).unwrap_or(1).max(1)
+            / 60_000;
+        announce(minutes + 1);
     }
     Ok(())
 }

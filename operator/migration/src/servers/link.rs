@@ -7,6 +7,7 @@ use pgherd_core::{
     postgres::session_settings::{PORTABLE_VALUES, render_statements},
 };
 use pgherd_sessions::sql::{OwnServer, SUPERUSER, Session, SqlError};
+use tokio::sync::watch;
 
 use super::{access::Access, kind::ServerKind};
 use crate::connect_here;
@@ -32,6 +33,8 @@ pub(crate) struct Link {
     pub(crate) renamed_role: [String; 2],
     /// The encoding in which rows are hashed and passed on.
     pub(crate) encoding: &'static str,
+    /// Where slow work says what it is doing.
+    pub(crate) progress: watch::Sender<Option<String>>,
 }
 
 impl Link {
@@ -64,6 +67,7 @@ impl Link {
             follower_kind: if we_lead { source.kind() } else { ServerKind::SelfManaged },
             renamed_role,
             encoding: if encodings.len() == 1 || encodings.contains(UNCONVERTED) { UNCONVERTED } else { "UTF8" },
+            progress: watch::Sender::default(),
         })
     }
 

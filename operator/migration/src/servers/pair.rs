@@ -55,7 +55,8 @@ impl<'a> Pair<'a> {
     pub(crate) async fn open_link(self, database: &Moving) -> Result<Link, SqlError> {
         let plan = self.plan;
         let link = Link::open(&plan.source, plan.server, database, self.we_lead, plan.former_role.as_deref());
-        timeout(TIMEOUT, link).await.map_err(|_| SqlError::Timeout)?
+        let link = timeout(TIMEOUT, link).await.map_err(|_| SqlError::Timeout)??;
+        Ok(Link { progress: plan.migrator.background.clone(), ..link })
     }
 
     /// A new session for questions about the leader's whole server.

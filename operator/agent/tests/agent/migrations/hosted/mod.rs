@@ -209,3 +209,15 @@ async fn the_source_follows_with_an_ordinary_login_where_it_may_subscribe() {
     assert_eq!(ask(&own.app, "SELECT rolname::text FROM pg_roles WHERE rolname = 'pgherd_way_back'").await, "");
     own.instance.terminate().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_says_how_long_advancing_the_oids_will_take() {
+    let (mut source, own) = start_shop().await;
+    source.sql("shop", "ALTER TABLE orders ADD invoice oid");
+    source.set_next_oid("3000000000");
+    let is_announced = |report: &MigrationReport| report.message.iter().any(|it| it.contains("counter of OIDs"));
+    let report = await_report(&own, &source.request(&own, MigrationGoal::Source), is_announced).await;
+    assert!(report.phase == MigrationPhase::Copying && report.message.unwrap().ends_with(" min left)"));
+    arrive(&own, &source.request(&own, MigrationGoal::Apart), MigrationPhase::Cancelled).await;
+    own.instance.terminate().await;
+}

@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Output};
 
-use pgherd_test_kit::postgres::{Postgres, run, workspace};
+use pgherd_test_kit::postgres::{Postgres, program, run, workspace};
 use tempfile::TempDir;
 
 use super::*;
@@ -61,6 +61,13 @@ impl Vendor {
         fs::write(self.server.data.join("pg_hba.conf"), "local all all trust\nhost all all all scram-sha-256\n")
             .unwrap();
         self.sql("postgres", "SELECT pg_reload_conf()");
+    }
+
+    /// As on a server that has toasted many values.
+    pub(super) fn set_next_oid(&mut self, oid: &str) {
+        self.server.stop("fast");
+        run(program("pg_resetwal").args(["--next-oid", oid]).arg(&self.server.data));
+        self.server.start("-c wal_level=logical");
     }
 
     pub(super) fn read_log(&self) -> String {
