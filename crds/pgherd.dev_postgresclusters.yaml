@@ -1313,7 +1313,7 @@ spec:
                                     type: string
                                   handover:
                                     description: |-
-                                      For a planned move: the token in `status.handover` of the retired source. The standby is promoted only after it has proved
+                                      For a planned move: the token in `status.handover` of the demoted source. The standby is promoted only after it has proved
                                       that nothing is missing.
                                     maxLength: 500
                                     nullable: true
@@ -1664,7 +1664,7 @@ spec:
                 properties:
                   acceptedSuperusers:
                     description: |-
-                      Superusers whose sessions don't make the move of the writes wait, such as that of a monitoring agent. pgherd can't keep a
+                      Superusers whose sessions don't make the cutover wait, such as that of a monitoring agent. pgherd can't keep a
                       superuser from writing to the former server, and such writes don't reach the other one.
                     items:
                       maxLength: 63
@@ -1693,7 +1693,7 @@ spec:
                     type: array
                   force:
                     description: |-
-                      Moves the writes although data may be missing, even if the source is gone. Such a move has no way back. It holds for one move,
+                      Performs the cutover although data may be missing, even if the source is gone. Such a cutover has no failback. It holds for one cutover,
                       and for a further one only with a higher `attempt`. If it is set before the copy begins, it also needs a higher `attempt`.
                     nullable: true
                     type: boolean
@@ -1754,7 +1754,7 @@ spec:
                         type: array
                       logins:
                         description: |-
-                          Roles that need not work here as they do on the source. The writes move although such a role is in use, and could not log in
+                          Roles that need not work here as they do on the source. The cutover happens although such a role is in use, and could not log in
                           with its present password, or would lose access to tables.
                         items:
                           maxLength: 63
@@ -2863,7 +2863,7 @@ spec:
                                 type: string
                               handover:
                                 description: |-
-                                  For a planned move: the token in `status.handover` of the retired source. The standby is promoted only after it has proved
+                                  For a planned move: the token in `status.handover` of the demoted source. The standby is promoted only after it has proved
                                   that nothing is missing.
                                 maxLength: 500
                                 nullable: true
@@ -4361,7 +4361,7 @@ spec:
                 nullable: true
                 type: string
               handover:
-                description: The token of a retired cluster, for `promote.handover` of its standby. It is not a secret.
+                description: The token of a demoted cluster, for `promote.handover` of its standby. It is not a secret.
                 nullable: true
                 type: string
               hibernatedInstances:
@@ -4882,7 +4882,7 @@ spec:
                     nullable: true
                     type: string
                   extraPauseSeconds:
-                    description: By how many whole seconds the data that logical replication does not carry would lengthen the pause, as last rehearsed.
+                    description: By how many whole seconds the data that logical replication does not carry would lengthen the pause, as the last dry run has measured.
                     format: int64
                     maximum: 4294967295.0
                     minimum: 0.0
@@ -4916,9 +4916,9 @@ spec:
                     nullable: true
                     type: string
                   moves:
-                    description: The last ten moves of the writes. The newest is the last one.
+                    description: The last ten cutovers. The newest is the last one.
                     items:
-                      description: One move of the writes.
+                      description: One cutover.
                       properties:
                         at:
                           description: When the operator learned of it.
@@ -4952,7 +4952,7 @@ spec:
                     nullable: true
                     type: integer
                   obstacles:
-                    description: What keeps the writes from moving to the other server until you act.
+                    description: What blocks the first copy or the cutover until you act. In each entry, every line after the first is a command.
                     items:
                       type: string
                     type: array
@@ -4972,7 +4972,7 @@ spec:
                     nullable: true
                     properties:
                       compared:
-                        description: Those that need no further comparison before the writes move.
+                        description: Those that need no further comparison before the cutover.
                         format: int64
                         maximum: 4294967295.0
                         minimum: 0.0
@@ -5002,6 +5002,79 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              operations:
+                description: The long changes that are under way, and the last five of each kind that have ended. The oldest comes first.
+                items:
+                  description: A long change of the cluster.
+                  properties:
+                    blockers:
+                      description: What keeps the operation from going on.
+                      items:
+                        description: Something that keeps an operation from going on.
+                        properties:
+                          commands:
+                            description: The commands or SQL statements that help, one in each entry.
+                            items:
+                              type: string
+                            type: array
+                          consent:
+                            description: The annotation with which you can accept a loss instead, as `KEY=VALUE`. `kubectl pgherd accept` writes it.
+                            nullable: true
+                            type: string
+                          message:
+                            description: What is in the way.
+                            type: string
+                          reason:
+                            description: A status word.
+                            type: string
+                        required:
+                        - message
+                        - reason
+                        type: object
+                      type: array
+                    endedAt:
+                      description: When it ended, RFC 3339.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    from:
+                      description: 'What the operation replaces or reads: the old primary, the old data directory, the old major version, or the source.'
+                      nullable: true
+                      type: string
+                    id:
+                      description: It stays the same from the beginning of the operation to its end.
+                      type: string
+                    kind:
+                      description: '`Switchover`, `Rollout`, `Rebuild`, `Restore`, `DatabaseRestore`, `Undo`, `Take`, `Upgrade`, `Migration` or `CaReplacement`.'
+                      type: string
+                    phase:
+                      description: |-
+                        `Pending` or `Running`. At the end it is `Completed`, `Refused` (nothing was changed), `Failed`, or `Cancelled` (it is no
+                        longer requested).
+                      type: string
+                    pod:
+                      description: The instance that does the work. Its entry in `status.members` says how many bytes it has copied.
+                      nullable: true
+                      type: string
+                    progress:
+                      description: The present step, or the result.
+                      nullable: true
+                      type: string
+                    startedAt:
+                      description: When it was first seen, RFC 3339.
+                      format: date-time
+                      type: string
+                    target:
+                      description: What the operation is to reach, such as a pod, a time or a major version.
+                      type: string
+                  required:
+                  - id
+                  - kind
+                  - phase
+                  - startedAt
+                  - target
+                  type: object
+                type: array
               operator:
                 description: The operator that wrote this status.
                 nullable: true
@@ -5432,7 +5505,7 @@ spec:
                           type: string
                         type: array
                       ready:
-                        description: No obstacle was found. pgherd can't check whether the source reaches the cluster.
+                        description: No blocker was found. pgherd can't check whether the source reaches the cluster.
                         type: boolean
                       settings:
                         description: The settings that the source must raise, because a replica replays nothing with less than its primary has.
