@@ -146,7 +146,7 @@ mod tests {
 
     fn primary() -> InstanceStatus {
         let status = json!({"pod": "a", "podUid": "u", "bootNonce": "n", "member": "m", "phase": "Primary", "postgresUp": true,
-            "isPrimary": true, "term": 1, "sealedTerm": 0, "receivedLsn": "0/800", "agentVersion": "0.11.0"});
+            "isPrimary": true, "term": 1, "sealedTerm": 0, "receivedLsn": "0/800", "agentVersion": "0.12.0"});
         let mut status: InstanceStatus = serde_json::from_value(status).unwrap();
         status.archive.last_archived_lsn = Some(Lsn(0x800));
         status

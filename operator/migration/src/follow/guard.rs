@@ -14,7 +14,7 @@ const CREATE_TRIGGERS: &str = "DO $install$ BEGIN \
       CREATE EVENT TRIGGER pgherd_migration_ddl ON ddl_command_end EXECUTE FUNCTION pgherd_migration.guard(); \
       CREATE EVENT TRIGGER pgherd_migration_drop ON sql_drop EXECUTE FUNCTION pgherd_migration.guard(); \
     EXCEPTION WHEN insufficient_privilege THEN IF current_setting('is_superuser')::bool THEN RAISE; END IF; END $install$";
-/// The first one is new in 0.11.0.
+/// A guard of an earlier format lacks the first one.
 pub(crate) const TRIGGERS: [&str; 3] = ["pgherd_migration_start", "pgherd_migration_ddl", "pgherd_migration_drop"];
 /// Each trigger, and whether its function lets statements pass that change nothing.
 const INSTALLED: &str = "SELECT evtname::text, prosrc ~ 'pgherd.migration_state' FROM pg_event_trigger JOIN pg_proc p ON p.oid = evtfoid \

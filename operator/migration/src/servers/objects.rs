@@ -21,7 +21,7 @@ const OBSERVE: &str = "WITH trusted AS :trusted \
     FROM pg_namespace n WHERE nspname = 'pgherd_migration' AND nspowner IN (TABLE trusted) \
       AND NOT EXISTS (SELECT FROM pg_class WHERE relnamespace = n.oid AND (relkind NOT IN ('r', 'i', 'm') OR relowner NOT IN (TABLE trusted)))";
 
-/// An agent of 0.11.0 performs the cutover by rows of this table, and needs it after a rollback.
+/// The comment of this table has the connection limit of the database. An earlier format has that limit in its last row.
 const MARKS: &str = "pgherd_migration.mark (id int8 PRIMARY KEY, connection_limit int4 NOT NULL)";
 
 /// The superuser's default privileges must open nothing in the schema to other roles.
